@@ -16,7 +16,8 @@ groups:
   # Latency: 99 % of the operations take at most 250 ms. A read is timed to its first byte. A write is timed in its
   # accept phase, which ends when a majority has it on disk. A write's whole duration is not used, because it includes
   # the client's upload. A wait of more than 250 ms behind other writes of the same key counts as one more slow
-  # operation, even if the wait ends in 429.
+  # operation, even if the wait ends in 429. So does an upload that the replicas have held up; releases before 0.6 do
+  # not count those.
   - name: estorajed-service-level
     rules:
       - record: estorajed:slo_requests:rate5m
@@ -29,6 +30,10 @@ groups:
             + sum by (job) (rate(estorajed_coordinator_quorum_duration_seconds_count{phase="accept"}[5m]))
             + sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_count[5m]))
             - sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_bucket{le="0.25"}[5m]))
+            + (
+              sum by (job) (rate(estorajed_coordinator_slow_uploads_total[5m]))
+                or 0 * sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_count[5m]))
+            )
       - record: estorajed:slo_slow:rate5m
         expr: |
           estorajed:slo_operations:rate5m
@@ -244,15 +249,40 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednodedown
           dashboard: '/d/estorajed-cluster?viewPanel=11&var-job={{ $labels.job | urlquery }}'
 
+      # One alert for each direction of a link between two nodes that others reach.
       - alert: EstorajedNodeCutOff
-        expr: avg by (job, peer) (estorajed_peer_up unless on (job, instance) estorajed:node_up:max == 0) < 1 > 0
+        expr: |
+          (sum by (job, peer) (estorajed_peer_up) > 0) + on (job, peer) group_right ()
+            (estorajed_peer_up == 0 unless on (job, instance) estorajed:node_up:max == 0)
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.peer }} is reached by only {{ $value | humanizePercentage }} of the other nodes.'
-          description: 'The network between some of the nodes is broken. Requests that enter at these nodes may fail.'
+          summary: '{{ $labels.instance }} cannot reach {{ $labels.peer }}. Nodes that can: {{ $value }}.'
+          description: 'Check the routes and firewalls between the two, for the peer port. Requests at {{ $labels.instance }} may fail.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednodecutoff
-          dashboard: '/d/estorajed-cluster?viewPanel=11&var-job={{ $labels.job | urlquery }}'
+          dashboard: '/d/estorajed-cluster?viewPanel=12&var-job={{ $labels.job | urlquery }}'
+
+      # The nodes name the culprit themselves. A cut link has the alert above, unless it makes a node look down.
+      - alert: EstorajedNodeHalfBroken
+        expr: |
+          label_replace(count by (job, node, cause, peers) (estorajed_fault), "instance", "$1", "node", "(.+)")
+            unless on (job, instance, cause) label_replace(estorajed:node_up:max == 1, "cause", "cut", "", "")
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: >-
+            {{ if eq $labels.cause "cut" }}{{ $labels.peers }} cannot reach {{ $labels.instance }}, although it runs
+            {{- else if eq $labels.cause "large_packets_lost" }}Large packets between {{ $labels.instance }} and {{ $labels.peers }} are lost
+            {{- else if eq $labels.cause "foreign_ca" }}{{ $labels.instance }} has a certificate of another CA
+            {{- else if eq $labels.cause "expired_certificate" }}The certificate of {{ $labels.instance }} has expired, or its clock is wrong
+            {{- else if eq $labels.cause "bad_certificate" }}The certificate of {{ $labels.instance }} is refused
+            {{- else if eq $labels.cause "slow_disk" }}The disk of {{ $labels.instance }} takes 300 ms or more for each sync
+            {{- else if eq $labels.cause "pauses" }}{{ $labels.instance }} keeps standing still
+            {{- else if eq $labels.cause "unhealthy_voter" }}The etcd of {{ $labels.instance }} is not healthy
+            {{- else }}The repair of {{ $labels.instance }} makes no progress{{ end }}. Nodes that say so: {{ $value }}.
+          description: 'Stop no other node. The command ''estorajed status'' and the runbook have the next step.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednodehalfbroken
+          dashboard: '/d/estorajed-cluster?viewPanel=13&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedCopiesMissing
         expr: |

@@ -233,6 +233,23 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedLatencyHigh",alertstate="firing",job="estorajed",severity="page"}', value: 1}
 
+  - name: "Latency: the replicas hold up uploads, although each accept is fast."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_coordinator_op_duration_seconds_count{job="estorajed",instance="node_1",op="get",consistency="linearizable"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_op_duration_seconds_bucket{job="estorajed",instance="node_1",op="get",consistency="linearizable",le="0.25"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_quorum_duration_seconds_count{job="estorajed",instance="node_1",phase="accept"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_quorum_duration_seconds_bucket{job="estorajed",instance="node_1",phase="accept",le="0.25"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_count{job="estorajed",instance="node_1"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_bucket{job="estorajed",instance="node_1",le="0.25"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_slow_uploads_total{job="estorajed",instance="node_1"}', values: '0+500x30'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x30'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 12m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedLatencyHigh",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+
   - name: "Requests are turned away for some minutes, and later for longer."
     interval: 1m
     input_series:
@@ -299,8 +316,53 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 30m
         exp_samples:
-          - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",job="estorajed",peer="node_1",severity="ticket"}', value: 1}
-          - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",job="estorajed",peer="node_2",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",instance="node_2",job="estorajed",peer="node_1",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",instance="node_1",job="estorajed",peer="node_2",severity="ticket"}', value: 1}
+
+  - name: "A node cannot reach the others, although they reach it. Each link has one alert."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_peer_up{job="estorajed",instance="node_1",peer="node_2"}', values: '1x60'}
+      - {series: 'estorajed_peer_up{job="estorajed",instance="node_1",peer="node_3"}', values: '1x60'}
+      - {series: 'estorajed_peer_up{job="estorajed",instance="node_2",peer="node_1"}', values: '1x60'}
+      - {series: 'estorajed_peer_up{job="estorajed",instance="node_2",peer="node_3"}', values: '1x60'}
+      - {series: 'estorajed_peer_up{job="estorajed",instance="node_3",peer="node_1"}', values: '0x60'}
+      - {series: 'estorajed_peer_up{job="estorajed",instance="node_3",peer="node_2"}', values: '0x60'}
+      - {series: 'estorajed_fault{job="estorajed",instance="node_1",node="node_3",cause="cut",peers="node_1 and node_2"}', values: '1x60'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+      - {series: 'up{job="estorajed",instance="node_2"}', values: '1x60'}
+      - {series: 'up{job="estorajed",instance="node_3"}', values: '1x60'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 30m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",instance="node_3",job="estorajed",peer="node_1",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",instance="node_3",job="estorajed",peer="node_2",severity="ticket"}', value: 1}
+
+  - name: "Two nodes blame the disk of a third: for two minutes, and then for good."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_fault{job="estorajed",instance="node_1",node="node_3",cause="slow_disk"}', values: '1x2 stale _x6 1x50'}
+      - {series: 'estorajed_fault{job="estorajed",instance="node_2",node="node_3",cause="slow_disk"}', values: '1x2 stale _x6 1x50'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+      - {series: 'up{job="estorajed",instance="node_2"}', values: '1x60'}
+      - {series: 'up{job="estorajed",instance="node_3"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: EstorajedNodeHalfBroken}
+      - eval_time: 30m
+        alertname: EstorajedNodeHalfBroken
+        exp_alerts:
+          - exp_labels: {job: estorajed, instance: node_3, node: node_3, cause: slow_disk, severity: ticket}
+            exp_annotations:
+              summary: 'The disk of node_3 takes 300 ms or more for each sync. Nodes that say so: 2.'
+              description: 'Stop no other node. The command ''estorajed status'' and the runbook have the next step.'
+              runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednodehalfbroken
+              dashboard: '/d/estorajed-cluster?viewPanel=13&var-job=estorajed'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 30m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedNodeHalfBroken",alertstate="firing",cause="slow_disk",instance="node_3",job="estorajed",node="node_3",severity="ticket"}', value: 1}
 
   - name: "A node that is cut off from all others counts as down; the others do not."
     interval: 1m
@@ -639,7 +701,7 @@ tests:
         eval_time: 5h
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedCopiesDiffer",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
-          - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",job="estorajed",peer="node_3",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",instance="node_1",job="estorajed",peer="node_3",severity="ticket"}', value: 1}
 
   - name: "One backlog shrinks after an outage. Another grows while its node is up, and still counts once its queue is full."
     interval: 1m

@@ -209,7 +209,7 @@ func (held *heldPolicy) tokens() *token.Set {
 	if !held.Held() {
 		return nil
 	}
-	return &token.Set{Tokens: held.policy.Tokens, Open: held.policy.Open, Digest: fmt.Sprint(held.Serial)}
+	return &token.Set{Tokens: held.policy.Tokens, Open: held.policy.Open, Revoked: held.policy.Revoked, Digest: fmt.Sprint(held.Serial)}
 }
 
 func (h *Holder) rulesOf(held *heldPolicy) *rules.Table {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // A limit admits a request, or refuses it. It may wait. The request holds its slot until the response is written.
@@ -111,6 +112,7 @@ func (x *exchange) acquireWithin(sem *semaphore, timeout time.Duration) error {
 		return nil
 	default:
 	}
+	defer timing.Begin(x.ctx).End(timing.Queue)
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	var refusals semaphore // a nil channel disables its select case; set when AdmitTimeout expires

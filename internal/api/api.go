@@ -50,6 +50,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/usage"
 	"github.com/estorajed/estorajed/internal/versions"
 )
 
@@ -118,16 +119,22 @@ type Config struct {
 	// response. Problem returns "" if there is no such problem.
 	Problem func() string
 	Metrics http.Handler
-	Nodes   func() []apitypes.Node                         // for /_nodes_discovery and /_nodes_discovery_plain
-	Members func() []apitypes.Node                         // like Nodes, but with those that are down
-	Locate  func(key.Key) (apitypes.Placement, error)      // for /_nodes/{key}
-	Copies  func(context.Context, key.Key) []apitypes.Copy // for /_nodes/{key}?copies=true
+	// TeamMetrics answers the tokens that get metrics only because they may read all keys. nil means Metrics.
+	TeamMetrics http.Handler
+	Nodes       func() []apitypes.Node                         // for /_nodes_discovery and /_nodes_discovery_plain
+	Members     func() []apitypes.Node                         // like Nodes, but with those that are down
+	Locate      func(key.Key) (apitypes.Placement, error)      // for /_nodes/{key}
+	Copies      func(context.Context, key.Key) []apitypes.Copy // for /_nodes/{key}?copies=true
 	// Status and Overview implement /_cluster_status and /_overview. They name only prefixes that the client may read.
 	Status   func(mayRead func(prefix string) bool) any
 	Overview func(mayRead func(prefix string) bool) *apitypes.Overview
 	StatusOf func(node string) apitypes.Status // as that member reports it; zero if it does not
 	// RecentRequests implements /_requests.
 	RecentRequests func() apitypes.RecentRequests
+	// Top, TokenUses and BugReport implement /_top, /_tokens and /_report. They ask all nodes.
+	Top       func(usage.Viewer) apitypes.Top
+	TokenUses func() apitypes.TokenUses
+	BugReport func(context.Context) (archive []byte, missing []string, err error)
 	// List implements /_keys; see listing.Lister.List.
 	List List
 	// Export supplies the values for one list as an archive. keyRequests counts the requests for keys so far.

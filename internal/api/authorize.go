@@ -140,6 +140,14 @@ func policyToken(x *exchange) error {
 	return x.checkAdmin("this needs an admin token even if clients need none; on a node's machine, run the command with sudo")
 }
 
+// reporter is admin, for a request that changes nothing.
+func reporter(x *exchange) error {
+	if !x.server.config.Tokens.Required() && x.isLocal() {
+		return nil
+	}
+	return policyToken(x)
+}
+
 // checkAdmin allows tokens with the scope admin, even if clients need no token. In that case, others get this text.
 func (x *exchange) checkAdmin(textIfOpen string) error {
 	t, err := x.sentToken()
@@ -177,8 +185,10 @@ func (x *exchange) sentToken() (*token.Token, error) {
 	}
 	t := x.server.config.Tokens.Find(secret)
 	if t == nil {
+		x.refused = x.server.config.Tokens.Refusal(secret)
 		return nil, x.refuseWrongToken(secret)
 	}
+	x.server.config.Tokens.NoteUse(t, func() string { return describeClient(x.request) })
 	if x.ResponseWriter != nil { // a twin has no connection
 		x.conn.Authenticated()
 	}

@@ -54,7 +54,12 @@ func (x *exchange) refuseUnready() (refused bool) {
 }
 
 func (x *exchange) metrics() error {
-	x.server.config.Metrics.ServeHTTP(x, x.request.WithContext(x.ctx))
+	c := &x.server.config
+	handler := c.Metrics
+	if t, _ := x.token(); t != nil && !t.Metrics && !t.Admin && !c.OpenMetrics && c.TeamMetrics != nil {
+		handler = c.TeamMetrics
+	}
+	handler.ServeHTTP(x, x.request.WithContext(x.ctx))
 	return nil
 }
 

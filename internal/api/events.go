@@ -6,7 +6,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/key"
 )
 
 // Events holds callbacks that report what happens to requests. Any callback may be nil. Each call comes from the
@@ -43,6 +45,8 @@ type Summary struct {
 	Elapsed  time.Duration
 	Waited   time.Duration // part of Elapsed spent waiting for the client to send or receive
 	Token    string        // the name of the client's token, if that is valid
+	Refused  token.Refusal // of a token that is not
+	Key      key.Key       // if the path is one; it must reach no log, span or metric
 
 	AuditedKey  string // percent-encoded; set only for a change under -audit
 	AuditedETag string // the version that this change has stored or destroyed, without quotes

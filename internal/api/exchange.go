@@ -15,6 +15,7 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/key"
@@ -41,6 +42,7 @@ type exchange struct {
 	listing      *listRequest              // set by the grants of /_keys and PROPFIND
 	watched      *listing.Query            // set by the grant of /_watch
 	tokenName    string                    // set once the client's token is found
+	refused      token.Refusal             // set if it is not valid
 	grantedAt    uint64                    // revocations.changes, before the grant
 	written      register.Stamp            // the version that the request has stored
 	isAnonymous  bool                      // the client has no valid token, and reads a public prefix
@@ -102,6 +104,7 @@ func (x *exchange) finish() {
 	summary := Summary{
 		Route: x.route.label, Method: methodName(x.request.Method), Status: x.finalStatus(),
 		BytesIn: x.body.bytesRead, BytesOut: x.bytesWritten, Elapsed: time.Since(x.began), Waited: x.body.waited, Token: x.tokenName,
+		Refused: x.refused, Key: x.key,
 	}
 	x.audit(&summary)
 	if x.listing != nil && summary.Method == http.MethodGet {

@@ -17,7 +17,7 @@ const pageEntrance = "/_ui"
 
 // IsPageRoute reports whether label names one of the routes that exist for the page.
 func IsPageRoute(label string) bool {
-	return slices.Contains([]string{"/_ui/{file}", "/_token", "/_overview", "/_requests"}, label)
+	return slices.Contains([]string{"/_ui/{file}", "/_token", "/_overview", routeRequests}, label)
 }
 
 // opensPage reports whether a request comes from a browser's address bar.
@@ -69,7 +69,11 @@ func (x *exchange) overview() error {
 }
 
 func (x *exchange) recentRequests() error {
-	x.sendReport(x.server.config.RecentRequests())
+	recent := x.server.config.RecentRequests()
+	if reporter(x) != nil {
+		recent = recent.WithoutClients()
+	}
+	x.sendReport(recent)
 	return nil
 }
 

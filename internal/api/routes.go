@@ -68,7 +68,10 @@ func routes() []route {
 		{pattern: "/_ui/*file", methods: get, grant: public, limit: noLimit, label: "/_ui/{file}", handle: (*exchange).pageFile},
 		{pattern: "/_token", methods: get, grant: anyToken, limit: noLimit, label: "/_token", handle: (*exchange).grants},
 		{pattern: "/_overview", methods: get, grant: anyToken, limit: noLimit, label: "/_overview", handle: (*exchange).overview},
-		{pattern: "/_requests", methods: get, grant: readMetrics, limit: noLimit, label: "/_requests", handle: (*exchange).recentRequests},
+		{pattern: "/_requests", methods: get, grant: readMetrics, limit: noLimit, label: routeRequests, handle: (*exchange).recentRequests},
+		{pattern: "/_top", methods: get, grant: anyToken, limit: noLimit, label: routeRequests, handle: (*exchange).top},
+		{pattern: "/_tokens", methods: get, grant: reporter, limit: noLimit, label: routeRequests, handle: (*exchange).tokenUses},
+		{pattern: "/_report", methods: get, grant: reporter, limit: noLimit, label: routeRequests, handle: (*exchange).bugReport},
 	}
 }
 
@@ -84,9 +87,10 @@ const (
 	RouteReserved  = "/_{reserved}"
 	RouteMalformed = "malformed"
 
-	routeVersion = "/_versions/{key}"
-	routePolicy  = "/_policy"
-	routeCommand = "/_cluster/{command}" // also labels the other requests that change the cluster
+	routeVersion  = "/_versions/{key}"
+	routeRequests = "/_requests" // also labels the other reports on requests
+	routePolicy   = "/_policy"
+	routeCommand  = "/_cluster/{command}" // also labels the other requests that change the cluster
 )
 
 // describesNode reports whether the route only tells how the node and its cluster are. A starting node answers those

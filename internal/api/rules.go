@@ -9,6 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // rules returns the rules for prefixes that are in use.
@@ -27,7 +28,9 @@ func (x *exchange) requireLevel(level release.Level, feature string) error {
 func (x *exchange) WithoutSlot(wait func()) error {
 	sem := x.slot.Load()
 	x.release()
+	queued := timing.Begin(x.ctx)
 	wait()
+	queued.End(timing.Queue)
 	if sem == nil {
 		return nil
 	}

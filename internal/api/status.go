@@ -178,6 +178,8 @@ func responseForNodeError(err error) errorResponse {
 		return errorResponse{text: "the client is gone"}
 	case errors.Is(err, context.DeadlineExceeded):
 		return errorResponse{code: errcode.OutcomeUnknown, report: true, text: "no answer in time; if this was a write, its outcome is unknown; " + register.RetryAdvice}
+	case errors.Is(err, register.ErrInterrupted):
+		return tryAgain(errcode.Unavailable, retrySoon, register.ErrInterrupted.Error()).orElsewhere().reported()
 	}
 	return errorResponse{code: errcode.Internal, report: true, text: internalErrorText}
 }

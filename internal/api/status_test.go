@@ -55,6 +55,8 @@ func TestOutcomesMapToStatusCodes(t *testing.T) {
 		{"client gone", context.Canceled, StatusClientGone, 0, "", false, ""},
 		{"response not read", &clientGoneError{io.ErrShortWrite}, StatusClientGone, 0, "", false, ""},
 		{"deadline", context.DeadlineExceeded, 504, 0, errcode.OutcomeUnknown, true, "outcome is unknown"},
+		{"no replica sends the value", errors.Join(register.ErrInterrupted, io.ErrUnexpectedEOF), 503, 1, errcode.Unavailable, true, "try another node"},
+		{"only a damaged replica sends the value", errors.Join(register.ErrInterrupted, damage), 503, 0, errcode.Damaged, true, "bad block"},
 		{"anything else", errors.New("secret"), 500, 0, errcode.Internal, true, "log has the cause"},
 		{"a disk's error", &os.PathError{Op: "read", Path: "secret", Err: os.ErrInvalid}, 500, 0, errcode.Internal, true, "log has the cause"},
 		{"body too long", &bodyError{&http.MaxBytesError{Limit: 7}}, 413, 0, errcode.TooLarge, false, "longer than 7 bytes"},
@@ -151,9 +153,9 @@ func TestRequestEventsDescribeTheRequest(t *testing.T) {
 	doRequest(t, addr, "GET", "/_health", nil, "")
 	doRequest(t, addr, "GET", "/_other", nil, "")
 	want := []Summary{
-		{Route: RouteKey, Method: "PUT", Status: 201, BytesIn: 5},
-		{Route: RouteKey, Method: "GET", Status: 200, BytesOut: 5},
-		{Route: RouteKey, Method: MethodOther, Status: 405},
+		{Route: RouteKey, Method: "PUT", Status: 201, BytesIn: 5, Key: "k"},
+		{Route: RouteKey, Method: "GET", Status: 200, BytesOut: 5, Key: "k"},
+		{Route: RouteKey, Method: MethodOther, Status: 405, Key: "k"},
 		{Route: RouteHealth, Method: "GET", Status: 200},
 		{Route: RouteReserved, Method: "GET", Status: 404},
 	}

@@ -9,6 +9,7 @@ import (
 // commandGroups returns all commands, in groups.
 func commandGroups() []commandGroup {
 	asJSON := config.Flag{Name: "json", Description: "print JSON"}
+	watch := config.Flag{Name: "watch", Description: "repeat every two seconds, until Ctrl-C"}
 	yes := config.Flag{Name: "yes", Description: "do it; without this flag the command only says what would be lost"}
 	prefix := config.Flag{Name: "prefix", Placeholder: "PREFIX", Description: "only the keys that begin with this"}
 	selection := []config.Flag{
@@ -33,7 +34,19 @@ func commandGroups() []commandGroup {
 			{
 				name: "status", run: status, example: "status -watch",
 				summary: "show the verdict, nodes, load, disks, repairs and etcd",
-				flags:   []config.Flag{{Name: "watch", Description: "repeat every two seconds, until Ctrl-C"}, asJSON},
+				flags:   []config.Flag{watch, asJSON},
+			},
+			{
+				name: "top", run: top, example: "top -watch",
+				summary: "show the busiest tokens, client addresses and keys of all nodes",
+				details: "Without an admin token or sudo on a node, it shows only the traffic of your own token.",
+				flags:   []config.Flag{watch, asJSON},
+			},
+			{
+				name: "report", args: "[FILE]", run: writeReport, example: "report",
+				summary: "write an archive for a bug report, without secrets, keys or values",
+				details: "It takes a token made with -admin, or sudo on a node. FILE is a new .tar.gz file, or - for standard output. " +
+					"The command names the nodes that do not answer.",
 			},
 			{
 				name: "explain", args: "KEY", run: explain, example: "explain photos/cat.png",

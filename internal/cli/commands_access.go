@@ -27,7 +27,7 @@ func accessCommands() []command {
 				{Name: "token-file", Placeholder: "FILE", Description: "add the token to this file, not to a cluster"},
 			},
 		},
-		{name: "tokens", run: listTokens, example: "tokens", summary: "list the tokens, with their grants and expiry dates"},
+		{name: "tokens", run: listTokens, example: "tokens", summary: "list the tokens, with their expiry dates, last use and grants"},
 		{
 			name: "revoke", args: "NAME...", run: revoke, example: "revoke shop",
 			summary: "revoke tokens at once, and close their open streams",

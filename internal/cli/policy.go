@@ -61,7 +61,7 @@ func fetchPolicy(ctx context.Context, t *target) (p *policy.Policy, etag string,
 }
 
 func explainOldNode(err error) error {
-	if code := client.CodeOf(err); code == errcode.NoEndpoint || code == errcode.BadKey {
+	if isOlderRelease(err) {
 		return errors.New("the node's release cannot hold tokens and rules for the cluster: upgrade all nodes")
 	}
 	return err

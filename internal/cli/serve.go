@@ -18,6 +18,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
+	"github.com/estorajed/estorajed/internal/bugreport"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
@@ -36,7 +37,8 @@ func serve(ctx context.Context, in *invocation) (err error) {
 	daemon.SdNotify(false, "STATUS=starting: reading "+printable(c.DataPath))
 	tuneRuntime(getenv)
 	metrics := observe.NewMetrics(observe.Build{Version: build.Version, Revision: build.Revision})
-	logConfig := telemetry.LogConfig{Level: c.LogLevel, Format: c.LogFormat, Output: in.stderr, Getenv: getenv, Journal: journal.Send}
+	recentLog := new(bugreport.Log)
+	logConfig := telemetry.LogConfig{Level: c.LogLevel, Format: c.LogFormat, Output: in.stderr, Getenv: getenv, Journal: journal.Send, Sink: recentLog}
 	logger, err := telemetry.NewLogger(logConfig, metrics.Metrics)
 	if err != nil {
 		return usageError{err}
@@ -100,7 +102,7 @@ func serve(ctx context.Context, in *invocation) (err error) {
 	if signsItself(c) {
 		nc.CAFolder = c.Certificates
 	}
-	logConfig.Level = "info"
+	nc.RecentLog, logConfig.Level, logConfig.Sink = recentLog, "info", nil
 	nc.AuditLogger, _ = telemetry.NewLogger(logConfig, metrics.Metrics) // the format has passed above
 	nc.Certificates, nc.PlainText, nc.Mutual = certificates, c.TLS == config.TLSOptional, c.TLS == config.TLSMutual
 	if err := checkCertificates(c, certificates); err != nil {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -16,21 +17,26 @@ const watchInterval = 2 * time.Second
 
 // status prints an overview. With -watch, it prints a new one periodically.
 func status(ctx context.Context, in *invocation) error {
-	stdout, watch, asJSON := in.stdout, in.args.On("watch"), in.args.On("json")
 	t, err := findTarget(in)
 	if err != nil {
 		return err
 	}
-	prev, err := fetchOverview(ctx, t, nil)
-	if err != nil {
+	o, err := fetchOverview(ctx, t, nil)
+	if err != nil || sleep.For(ctx, time.Second) != nil { // wait, because request rates are computed from two samples
 		return unlessInterrupted(ctx, err)
 	}
+	return in.show(ctx, func() (any, func(io.Writer) error, error) {
+		o, err = fetchOverview(ctx, t, o)
+		return o, func(w io.Writer) error { return writeOverview(w, o, t.config.AdminPort) }, err
+	})
+}
+
+// show prints what fetch returns: as text, or with -json as JSON. With -watch, it does so periodically.
+func (in *invocation) show(ctx context.Context, fetch func() (value any, asText func(io.Writer) error, err error)) error {
+	stdout, watch, asJSON := in.stdout, in.args.On("watch"), in.args.On("json")
 	clearScreen := watch && isTerminal(stdout)
-	for pause := time.Second; ; pause = watchInterval {
-		if sleep.For(ctx, pause) != nil { // wait, because request rates are computed from two samples
-			return nil
-		}
-		current, err := fetchOverview(ctx, t, prev)
+	for {
+		value, asText, err := fetch()
 		if err != nil {
 			return unlessInterrupted(ctx, err)
 		}
@@ -38,9 +44,9 @@ func status(ctx context.Context, in *invocation) error {
 			fmt.Fprint(stdout, "\x1b[H\x1b[2J")
 		}
 		if asJSON {
-			err = writeJSON(stdout, current)
+			err = writeJSON(stdout, value)
 		} else {
-			err = writeOverview(stdout, current, t.config.AdminPort)
+			err = asText(stdout)
 		}
 		if err != nil || !watch {
 			return err
@@ -48,7 +54,9 @@ func status(ctx context.Context, in *invocation) error {
 		if !clearScreen && !asJSON {
 			fmt.Fprintln(stdout)
 		}
-		prev = current
+		if sleep.For(ctx, watchInterval) != nil {
+			return nil
+		}
 	}
 }
 

@@ -24,8 +24,8 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 	}
 	for _, want := range []string{
 		"1 of 2 nodes serve. All keys can be served; 1024 of 1024 partitions are missing a copy.",
-		"node_1  serving         1024        1024      12    2 MiB  80 %       0           -          v1 [2J",
-		"node_2  down for 1m1s   1024        -         -     -      -          -           3 keys",
+		"node_1  serving         1024        1024      12    2 MiB  80 %       0           -         -    -          v1 [2J",
+		"node_2  down for 1m1s   1024        -         -     -      -          -           -         -    3 keys",
 		"etcd: 1 of 2 voters are healthy (node_1), node_1 leads. Not healthy: node_2.",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(stdout), " "), strings.Join(strings.Fields(want), " ")) {
@@ -59,9 +59,9 @@ The cluster may not survive one more failure.
 The copies will be back in about 1m30s.
 Too few zones: zone east is vital.
 
-NODE  STATE    PARTITIONS  EXPECTED  KEYS  DATA  DISK FREE  REQUESTS/S  TO REPAIR      VERSION  ZONE  WEIGHT
-n1    serving  64          -         -     -     -          -           -              v2       east  1
-n3    serving  32          -         -     -     -          -           16 partitions  v2       -     2.5
+NODE  STATE    PARTITIONS  EXPECTED  KEYS  DATA  DISK FREE  REQUESTS/S  ERRORS/S  P99  TO REPAIR      VERSION  ZONE  WEIGHT
+n1    serving  64          -         -     -     -          -           -         -    -              v2       east  1
+n3    serving  32          -         -     -     -          -           -         -    16 partitions  v2       -     2.5
 
 etcd: 1 of 2 voters are healthy (n1), n1 leads. Not healthy: the former n3.
 Ring: epoch 9, 64 partitions, 3 copies of each key.
@@ -83,6 +83,11 @@ Moves: [#######-----------------------] 16 of 64 partitions have arrived, about 
 		{
 			"a node is open", `{"node":"n1","exposed":true,"members":[{"name":"n1"}],"verdict":"All keys can be served","failures_survived":2}`,
 			"0 of 1 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\nWarning: anyone who can reach n1 may read, write and delete all keys without a token.\n",
+		},
+		{
+			"a half-broken node comes first", `{"verdict":"All keys can be served","members":[{"name":"n3","state":"down"}],
+			"faults":[{"cause":"cut","node":"n3","peers":["n1"],"text":"n1 cannot reach n3","next_step":"Check the firewalls."}]}`,
+			"n1 cannot reach n3. 0 of 1 nodes serve. All keys can be served.\nThe cluster survives no failure of a node: that takes three copies of each key.\nCheck the firewalls.\n\n",
 		},
 		{"all is well", `{"verdict":"All keys can be served","failures_survived":2}`, "0 of 0 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\n\n"},
 		{"an older release is not taken at its word", `{"node":"n1"}`, "0 of 0 nodes serve. n1 reports no trouble, but its release does not count lost copies"},

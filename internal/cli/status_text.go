@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +20,9 @@ import (
 func writeOverview(w io.Writer, o *overview.Cluster, adminPort int) error {
 	for _, line := range o.Summary() {
 		fmt.Fprintln(w, printable(line))
+	}
+	for _, advice := range o.NextSteps() {
+		fmt.Fprintln(w, printable(advice.Text))
 	}
 	for _, advice := range o.WaysOut(adminPort) {
 		fmt.Fprintf(w, "%s\n    %s\n", printable(advice.Text), printable(advice.Command))
@@ -77,7 +81,7 @@ func writeNodes(w io.Writer, o *overview.Cluster) error {
 		}
 		fmt.Fprintln(table, cells)
 	}
-	row("NODE\tSTATE\tPARTITIONS\tEXPECTED\tKEYS\tDATA\tDISK FREE\tREQUESTS/S\tTO REPAIR\tVERSION", "ZONE", "WEIGHT")
+	row("NODE\tSTATE\tPARTITIONS\tEXPECTED\tKEYS\tDATA\tDISK FREE\tREQUESTS/S\tERRORS/S\tP99\tTO REPAIR\tVERSION", "ZONE", "WEIGHT")
 	for _, m := range o.Members {
 		row(fmt.Sprintf("%s\t%s\t%d\t%s\t%s\t%s", printable(m.Name), printable(m.StateText()), m.Partitions, selfReportCells(m), repairCell(m), printable(m.VersionText())),
 			printable(cmp.Or(m.Zone, "-")), strconv.FormatFloat(m.Weight, 'f', -1, 64))
@@ -88,13 +92,20 @@ func writeNodes(w io.Writer, o *overview.Cluster) error {
 // selfReportCells returns the table cells for the data that only the node itself can report.
 func selfReportCells(r overview.Member) string {
 	if r.Storage == nil {
-		return strings.Join([]string{"-", "-", "-", "-", "-"}, "\t")
+		return strings.Join([]string{"-", "-", "-", "-", "-", "-", "-"}, "\t")
 	}
 	free := 0.0
 	if r.Storage.SizeBytes > 0 {
 		free = 100 * float64(r.Storage.FreeBytes) / float64(r.Storage.SizeBytes)
 	}
-	return fmt.Sprintf("%.0f\t%d\t%s\t%.0f %%\t%.0f", r.Expected, r.Storage.Keys, rules.FormatBytes(r.Storage.Bytes), free, r.Rate)
+	errors, p99 := "-", "-"
+	if r.Traffic != nil {
+		errors = fmt.Sprintf("%.0f", math.Ceil(r.ErrorRate))
+	}
+	if r.P99 > 0 {
+		p99 = fmt.Sprintf("%.0f ms", math.Ceil(1000*r.P99))
+	}
+	return fmt.Sprintf("%.0f\t%d\t%s\t%.0f %%\t%.0f\t%s\t%s", r.Expected, r.Storage.Keys, rules.FormatBytes(r.Storage.Bytes), free, r.Rate, errors, p99)
 }
 
 func repairCell(r overview.Member) string {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
@@ -178,31 +177,4 @@ func revoke(ctx context.Context, in *invocation) error {
 		}
 		return nil
 	})
-}
-
-func listTokens(ctx context.Context, in *invocation) error {
-	t, err := findCoordinator(ctx, in)
-	if err != nil {
-		return err
-	}
-	p, _, err := fetchPolicy(ctx, t)
-	if err != nil {
-		return err
-	}
-	table := tabwriter.NewWriter(in.stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "TOKEN\tEXPIRES\tGRANTS")
-	for _, t := range p.Sorted() {
-		end := "never"
-		if !t.Expires.IsZero() {
-			end = t.Expires.Local().Format(token.EndLayout)
-		}
-		if t.Ended(time.Now()) {
-			end += " (expired)"
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\n", t.Name, end, strings.Join(policy.Grants(t), " "))
-	}
-	if p.Open {
-		in.note("the policy has 'open: true', so clients need no token")
-	}
-	return table.Flush()
 }

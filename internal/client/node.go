@@ -33,6 +33,32 @@ func (c Client) Status(ctx context.Context) (s apitypes.Status, err error) {
 	return s, err
 }
 
+// Top returns who loads the cluster now.
+func (c Client) Top(ctx context.Context) (top apitypes.Top, err error) {
+	_, err = c.decode(ctx, Request{Path: "/_top"}, &top)
+	return top, err
+}
+
+// TokenUses returns the last use of each token.
+func (c Client) TokenUses(ctx context.Context) (uses apitypes.TokenUses, err error) {
+	_, err = c.decode(ctx, Request{Path: "/_tokens"}, &uses)
+	return uses, err
+}
+
+// BugReport returns an archive that describes the cluster, and the names of the nodes that it lacks.
+func (c Client) BugReport(ctx context.Context) (archive []byte, missing string, err error) {
+	resp, err := c.Call(ctx, Request{Path: "/_report"})
+	if err != nil {
+		return nil, "", err
+	}
+	defer resp.Body.Close()
+	if resp.Header.Get("Content-Type") != "application/gzip" {
+		return nil, "", &ProtocolError{c.address, resp.StatusCode}
+	}
+	archive, err = io.ReadAll(resp.Body)
+	return archive, resp.Header.Get(apitypes.MissingHeader), err
+}
+
 // Locate returns the partition and the replicas of a key. If withCopies is set, the node also asks each replica what it
 // holds.
 func (c Client) Locate(ctx context.Context, key string, withCopies bool) (p apitypes.Placement, err error) {

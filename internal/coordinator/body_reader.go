@@ -26,6 +26,9 @@ type bodyReader struct {
 	trailing bool  // the write has gone on without this replica
 	value    register.Value
 	err      error
+
+	lagged    time.Duration // see spread.timeLaggards
+	lagsSince time.Time
 }
 
 // upload stages the body at the reader's replica.
@@ -114,6 +117,11 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 // lagsFullWindow reports whether the reader is too far behind for the next chunk.
 func (r *bodyReader) lagsFullWindow() bool {
 	return !r.detached && r.spread.buffer.end-r.offset > (windowChunks-1)*chunkSize
+}
+
+// isBehind reports whether the write would have to wait if it needed this replica.
+func (r *bodyReader) isBehind() bool {
+	return r.lagsFullWindow() || !r.detached && r.spread.endErr != nil
 }
 
 // holdsBuffer reports whether the reader still needs the oldest chunk in memory.

@@ -69,6 +69,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/stack"
+	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // Limits of a coordinator.
@@ -279,6 +280,7 @@ func (c *Coordinator) acquireTurn(ctx context.Context, k key.Key, maxWait time.D
 	if w != nil {
 		began := time.Now()
 		err = c.turns.await(ctx, k, w)
+		timing.Add(ctx, timing.Turn, time.Since(began))
 		if c.events.Waited != nil {
 			c.events.Waited(ctx, time.Since(began))
 		}

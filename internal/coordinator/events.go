@@ -16,6 +16,8 @@ type Events struct {
 	Overloaded func(ctx context.Context, limitName string)
 	// Waited: a write had to wait for other writes of its key at this node.
 	Waited func(ctx context.Context, took time.Duration)
+	// Staged: the upload of a long value has ended. took leaves out the time spent waiting for the client.
+	Staged func(ctx context.Context, bytes int64, took time.Duration)
 	// Folded: several writes of a key tried to share one round. Unless that succeeded, each goes on alone.
 	Folded func(ctx context.Context, writes int, succeeded bool)
 	// Forwarded: another node coordinates the operation. reason is ReasonNoCopy or ReasonPreferred.

@@ -40,6 +40,7 @@ type exchange struct {
 	round   uint32
 	waiting bool           // the answer is still to come
 	sentAt  time.Time      // when the message was sent
+	took    time.Duration  // from then until its answer
 	late    bool           // no answer came in time
 	granted bool           // the replica's answer counts towards the quorum
 	version register.Stamp // the version that the replica reported or accepted
@@ -135,8 +136,11 @@ func (p *proposer) recordReply(resp *reply) {
 	}
 	for i := range f.exchanges {
 		if ex := &f.exchanges[i]; ex.node == resp.message.To && ex.round == resp.message.Round {
+			if !ex.sentAt.IsZero() {
+				ex.took = time.Since(ex.sentAt)
+			}
 			if resp.err == nil && ex.node != p.node && resp.message.Phase != register.Accept {
-				p.latency.observe(time.Since(ex.sentAt))
+				p.latency.observe(ex.took)
 			}
 			ex.waiting, ex.late, ex.err = false, false, resp.err
 			ex.granted = resp.isOK(ex.round) || resp.err == nil && resp.answer.Reply == register.Accepted

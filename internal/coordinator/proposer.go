@@ -8,6 +8,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // A proposer runs one operation, round by round, until the outcome is known.
@@ -94,6 +95,7 @@ func (p *proposer) pause(ctx context.Context, d time.Duration) error {
 	if p.fanout != nil {
 		replies, d = p.fanout.inbox.ready, min(d, time.Until(p.deadline))
 	}
+	defer timing.Begin(ctx).End(timing.Backoff)
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for p.op.Idle() {
@@ -115,6 +117,7 @@ func (p *proposer) pause(ctx context.Context, d time.Duration) error {
 // runPhase sends the messages of a phase and delivers the answers until the phase is over.
 func (p *proposer) runPhase(ctx context.Context, out []register.Message) error {
 	began, phase, quorums := time.Now(), p.op.Phase(), p.op.Quorums()
+	defer p.timePhase(ctx, phase, began)
 	if p.op.IsSettling() && p.events.Settle != nil {
 		p.events.Settle(ctx, out[0].Record.Version)
 	}

@@ -2,12 +2,15 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/timing"
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
@@ -39,8 +42,7 @@ func (c *Coordinator) wrapResumable(ctx context.Context, k key.Key, set ring.Set
 	}
 }
 
-// Read returns the next bytes. If the replica fails and no other one can continue, Read returns the failed replica's
-// error.
+// Read returns the next bytes. If the replica fails and no other one can continue, Read returns the error of survive.
 func (b *resumingBody) Read(p []byte) (int, error) {
 	if b.pos >= b.length {
 		return 0, io.EOF
@@ -49,7 +51,9 @@ func (b *resumingBody) Read(p []byte) (int, error) {
 		return 0, nil
 	}
 	for {
+		began := time.Now()
 		n, err := b.body.Read(p[:min(int64(len(p)), b.length-b.pos)])
+		timing.Add(b.ctx, timing.Fetch, time.Since(began), b.tried[len(b.tried)-1])
 		b.pos += int64(n)
 		if err == io.EOF && b.pos < b.length {
 			err = io.ErrUnexpectedEOF
@@ -57,10 +61,23 @@ func (b *resumingBody) Read(p []byte) (int, error) {
 		if n > 0 || err == nil || err == io.EOF {
 			return n, nil // if bytes came with an error, drop the error; a broken stream fails again on the next Read
 		}
-		if !b.resume() {
+		if err = b.survive(err); err != nil {
 			return 0, err
 		}
 	}
+}
+
+// survive returns nil if another replica continues after the failure of the current one. Otherwise it returns that
+// failure, wrapped in register.ErrInterrupted unless it is this node's own.
+func (b *resumingBody) survive(failure error) error {
+	isOwn := b.tried[len(b.tried)-1] == b.node
+	switch {
+	case b.resume():
+		return nil
+	case isOwn:
+		return failure
+	}
+	return fmt.Errorf("%w: %w", register.ErrInterrupted, failure)
 }
 
 // resume switches to another replica that has the same version, and seeks to the current offset. It reports whether it
@@ -93,10 +110,10 @@ func (b *resumingBody) Seek(offset int64, whence int) (int64, error) {
 		return offset, err
 	}
 	b.pos = offset
-	if _, err := b.body.Seek(offset, io.SeekStart); err != nil && !b.resume() {
-		return 0, err
+	if _, err = b.body.Seek(offset, io.SeekStart); err != nil {
+		err = b.survive(err)
 	}
-	return offset, nil
+	return offset, err
 }
 
 // Close closes the body of the current replica.

@@ -94,8 +94,8 @@ func TestInterruptedBodyContinuesFromAnotherReplica(t *testing.T) {
 			}
 			got, err := io.ReadAll(body)
 			if tc.wantErr {
-				if !errors.Is(err, tc.err) {
-					t.Errorf("got error %v, want %v", err, tc.err)
+				if !errors.Is(err, tc.err) || !errors.Is(err, register.ErrInterrupted) {
+					t.Errorf("got error %v, want %v and %v", err, register.ErrInterrupted, tc.err)
 				}
 				return
 			}

@@ -35,22 +35,27 @@ func (c *Coordinator) stage(ctx context.Context, k key.Key, set ring.Set, body i
 	if err != nil {
 		return register.Value{}, nil, err
 	}
-	if c.isSoleReplica(set) {
-		value, err := c.local.Stage(ctx, id, body, size)
-		return value, nil, err
-	}
-	if size < 0 {
+	if size < 0 && !c.isSoleReplica(set) {
 		head, err := io.ReadAll(io.LimitReader(body, register.InlineMax+1))
 		if err != nil {
 			return register.Value{}, nil, fmt.Errorf("read the body: %w", err)
 		}
 		if len(head) > register.InlineMax {
-			return c.spread(ctx, k, set, id, io.MultiReader(bytes.NewReader(head), body), -1)
+			body = io.MultiReader(bytes.NewReader(head), body)
+		} else {
+			body, size = bytes.NewReader(head), int64(len(head))
 		}
-		body, size = bytes.NewReader(head), int64(len(head))
 	}
-	if size > register.InlineMax {
-		return c.spread(ctx, k, set, id, body, size)
+	if size < 0 || size > register.InlineMax {
+		timed := &timedBody{Reader: body, began: time.Now(), laggards: []ring.NodeID{c.node}}
+		defer c.timeStage(ctx, timed)
+		if body = timed; !c.isSoleReplica(set) {
+			return c.spread(ctx, k, set, id, timed, size)
+		}
+	}
+	if c.isSoleReplica(set) {
+		value, err := c.local.Stage(ctx, id, body, size)
+		return value, nil, err
 	}
 	value, err := c.readInline(ctx, id, body, size)
 	return value, nil, err

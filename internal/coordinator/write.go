@@ -12,6 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/stack"
+	"github.com/estorajed/estorajed/internal/timing"
 )
 
 const (
@@ -266,6 +267,7 @@ func (d *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
 		d.reports = make(chan assignmentResult, coordinatorsMax)
 		d.assignmentCtx, d.cancelAssignments = context.WithTimeout(context.WithoutCancel(ctx), d.timeoutFor(d.value))
 	}
+	defer timing.Begin(ctx).End(timing.Forward, to)
 	d.stragglers.Go(func() {
 		stack.Grow()
 		report, err := peer.Execute(d.assignmentCtx, d.k, order)

@@ -7,19 +7,19 @@ import (
 	"strings"
 )
 
-// tokenName is the file with the running node's own token, for commands on its machine. Each start makes a new token.
+// TokenFile is the file with the running node's own token, for commands on its machine. Each start makes a new token.
 // So whoever listens on the port of a stopped node gains nothing by receiving the old one.
-const tokenName = "node.token"
+const TokenFile = "node.token"
 
 // SaveToken stores the node's token, with the addresses at which it is valid. Errors: *Error.
 func (d *Dir) SaveToken(addresses []string, token string) error {
-	return d.writeError(overwrite(filepath.Join(d.Path, tokenName), []byte(token+"\n"+strings.Join(addresses, " ")+"\n")))
+	return d.writeError(overwrite(filepath.Join(d.Path, TokenFile), []byte(token+"\n"+strings.Join(addresses, " ")+"\n")))
 }
 
 // ReadToken returns the token of the node in a data directory, if that node serves at address and the caller may read
 // its files. Otherwise it returns "".
 func ReadToken(path, address string) string {
-	text, _ := os.ReadFile(filepath.Join(path, tokenName))
+	text, _ := os.ReadFile(filepath.Join(path, TokenFile))
 	if fields := strings.Fields(string(text)); len(fields) > 1 && slices.Contains(fields[1:], address) {
 		return fields[0]
 	}

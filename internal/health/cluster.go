@@ -29,6 +29,11 @@ type Report struct {
 
 	Remoteness time.Duration // the median round trip to the node's peers
 	SlowSync   time.Duration // how long a sync of its journal takes; 0 unless that is slow
+
+	Paths      []Path
+	SyncTime   time.Duration // how long its disk has lately taken for a sync; unlike SlowSync, without the queue
+	Pause      time.Duration // for how long its process has just stood still; 0 unless that was long
+	RepairIdle time.Duration // for how long it has had incomplete or damaged copies, and mended nothing
 }
 
 // condition returns the condition of a node that is up, and has sent this report.
@@ -52,6 +57,7 @@ type Cluster struct {
 	Forgotten []string                 // nodes that were given up, and have no successor
 	Reports   map[ring.NodeID]Report   // of the members that are up
 	Name      func(ring.NodeID) string // also knows former members
+	Faults    []Fault                  // see Diagnose
 }
 
 func (c Cluster) member(node ring.NodeID) (m ring.Member, found bool) {
@@ -59,6 +65,11 @@ func (c Cluster) member(node ring.NodeID) (m ring.Member, found bool) {
 		return c.Members[i], true
 	}
 	return m, false
+}
+
+func (c Cluster) isUp(node ring.NodeID) bool {
+	_, up := c.Reports[node]
+	return up
 }
 
 func (c Cluster) conditions() map[ring.NodeID]ring.Condition {

@@ -30,6 +30,11 @@ func (v Verdict) Outlook(moves Moves) string {
 		leaves := slices.Contains(moves.Sources, m.ID)
 		switch {
 		case !holds || !c.Up && leaves && v.Served():
+		case !c.Up && slices.ContainsFunc(v.Faults, func(f Fault) bool { return f.Cuts(name) }),
+			c.Incomplete != "" && v.isBlamed(m.ID, Fault.isInLinks):
+			if event := "the links work again"; !slices.Contains(events, event) {
+				events = append(events, event)
+			}
 		case !c.Up && replaced && v.Served():
 			events = append(events, fmt.Sprintf("%s is back (or else other nodes begin to take its place in %v)", name, replaceIn.Round(time.Second)))
 		case !c.Up:
@@ -38,6 +43,8 @@ func (v Verdict) Outlook(moves Moves) string {
 			events = append(events, "the disk of "+name+" takes writes again")
 		case c.StuckAt != 0:
 			events = append(events, name+" can save the ring again")
+		case v.isBlamed(m.ID, func(f Fault) bool { return f.Cause == RepairStalled }):
+			events = append(events, "the repair of "+name+" goes on")
 		case c.Damaged != "":
 			events = append(events, "the damaged keys of "+name+" are repaired")
 		}

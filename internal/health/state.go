@@ -3,6 +3,8 @@
 // Judge turns the facts of one node into its state. Each node sends the result to the others, as a Report. From the
 // reports, a Cluster derives the Verdict, the outlook, the answer to 'plan stop', and the forecast of a change. Probes,
 // gauges, the status and the page all show these results, so they cannot disagree.
+//
+// The reports also show symptoms, which a History keeps. Diagnose turns those that last into Faults, each of which names a half-broken node.
 package health
 
 import (

@@ -50,17 +50,20 @@ type Voter struct {
 const minCopiesToSpareOne = 3 // a majority of one or two needs all
 
 // PlanStop judges the cluster as it would be without a node. The answer is yes if each of the node's partitions keeps a
-// quorum of complete copies, and etcd keeps its quorum. An error is a no.
+// quorum of complete copies on sound nodes, those reach each other, and etcd keeps its quorum. An error is a no.
 func (c Cluster) PlanStop(node ring.NodeID, voters []Voter) (string, error) {
 	c.Forgotten = nil // their copies are gone, whether or not the node stops
 	before, after := c.Verdict(Verdict{}), c.conditions()
 	delete(after, node)
-	atRisk := 0
-	for part, s := range c.Table.Sets {
-		if s.Holds(node) && c.Table.Redundancy(part, after, before.wanted).Spare < 0 {
-			atRisk++
+	countAtRisk := func() (n int) {
+		for part, s := range c.Table.Sets {
+			if s.Holds(node) && c.Table.Redundancy(part, after, before.wanted).Spare < 0 {
+				n++
+			}
 		}
+		return n
 	}
+	atRisk := countAtRisk()
 	name, healthyVoters, votes := c.Name(node), 0, false
 	for _, v := range voters {
 		if votes = votes || v.Name == name && !v.Former; v.Healthy && v.Name != name {
@@ -84,9 +87,17 @@ func (c Cluster) PlanStop(node ring.NodeID, voters []Voter) (string, error) {
 	}
 	for _, a := range slices.Sorted(maps.Keys(c.Reports)) {
 		for _, b := range c.Reports[a].Unreachable {
-			if _, up := c.Reports[b]; up && a != node && b != node {
+			if c.isUp(b) && a != node && b != node {
 				return notYet("%s cannot reach %s", c.Name(a), c.Name(b))
 			}
+		}
+	}
+	for _, f := range c.Faults {
+		if f.slowsNode() {
+			delete(after, f.id)
+		}
+		if f.slowsNode() && countAtRisk() > 0 || f.isInLinks() && f.id != node && !slices.Equal(f.Peers, []string{name}) && c.isUp(f.id) {
+			return notYet("%s", f.Text)
 		}
 	}
 	yes := name + " may be stopped now: each of its partitions keeps a majority of complete copies"

@@ -30,7 +30,8 @@ func (c Cluster) Verdict(last Verdict) Verdict {
 	v := Verdict{Cluster: c, conditions: c.conditions(), wanted: min(c.Replicas, ring.CountHolders(c.Members)+len(c.Forgotten))}
 	v.Assessment, v.causes = last.Assessment, last.causes
 	sameState := func(a, b Report) bool { return a.State == b.State }
-	if last.Table == nil || last.wanted != v.wanted || !maps.Equal(last.conditions, v.conditions) || !maps.EqualFunc(last.Reports, c.Reports, sameState) {
+	if last.Table == nil || last.wanted != v.wanted || !maps.Equal(last.conditions, v.conditions) || !maps.EqualFunc(last.Reports, c.Reports, sameState) ||
+		!slices.EqualFunc(last.Faults, c.Faults, Fault.Matches) {
 		v.Assessment, v.causes = c.Table.Assess(v.conditions, v.wanted), v.findCauses()
 	}
 	return v
@@ -162,8 +163,10 @@ func (v Verdict) cause(node ring.NodeID, part int, health ring.Health) string {
 		return "cannot save the ring"
 	case c.Damaged.Has(part):
 		return "damaged copies"
-	case c.Incomplete.Has(part) && health != ring.Unavailable: // a node that is cut off doubts all its copies
-		return "still copying"
+	case !c.Incomplete.Has(part) || health == ring.Unavailable: // a node that is cut off doubts all its copies
+		return ""
+	case v.isBlamed(node, Fault.isInLinks):
+		return "broken links"
 	}
-	return ""
+	return "still copying"
 }

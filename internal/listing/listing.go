@@ -19,6 +19,7 @@ package listing
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -28,6 +29,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/timing"
 )
 
 const (
@@ -165,9 +167,12 @@ func (l *Lister) ask(ctx context.Context, round *Round) {
 		}()
 	}
 	var stragglers <-chan time.Time
+	began, pending := time.Now(), slices.Clone(nodes)
 	for range nodes {
 		select {
 		case r := <-results:
+			timing.Add(ctx, timing.Scan, time.Since(began), pending...)
+			began, pending = time.Now(), slices.DeleteFunc(pending, func(node ring.NodeID) bool { return node == r.node })
 			if r.err == nil && r.answer.Epoch > epoch {
 				l.config.OnNewerEpoch(r.answer.Epoch)
 			}
@@ -175,11 +180,12 @@ func (l *Lister) ask(ctx context.Context, round *Round) {
 			if stragglers == nil && round.Covered() {
 				stragglers = time.After(stragglerWait)
 			}
+			continue
 		case <-stragglers:
-			return
 		case <-ctx.Done():
-			return
 		}
+		timing.Add(ctx, timing.Scan, time.Since(began), pending...)
+		return
 	}
 }
 

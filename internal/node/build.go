@@ -59,6 +59,7 @@ func (n *Node) initObserver() {
 	n.observer.RegisterStatus(observe.Status{
 		Node: n.fitness, Verdict: n.assessment, CertExpiry: n.certificateExpires, Connections: n.connections,
 		TokensRefused: func() bool { return n.tokenProblem() != "" }, EndingTokens: n.config.Tokens.Ending, PolicySerial: n.policy.Serial,
+		Faults: n.faults, Usage: n.observer.UsageTotals,
 	})
 }
 
@@ -80,11 +81,12 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Destroy: n.chain.Keeper.Destroy, KeptSince: n.keptSince,
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
 		NotReady: func() string { return n.fitness().NotReady }, Problem: n.problem, CutOff: n.cutOff, Isolated: n.isolation, Metrics: n.config.Metrics.Handler(),
-		Limits: n.limits, Watcher: readiness{n},
+		TeamMetrics: n.config.Metrics.HandlerForTeams(),
+		Limits:      n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
 		Status:   func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
 		StatusOf: n.statusOf, Policy: n.policy, Inviter: n.newInviter(),
-		Admit:  n.admit,
+		Admit: n.admit, Top: n.top, TokenUses: n.tokenUses, BugReport: n.bugReport,
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
 		AllowHosts: append([]string{n.config.Host}, n.config.AllowHosts...),
@@ -129,7 +131,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 	})
 	p.repair = repair.New(repair.Config{
 		Node: n.identity.Node, Store: p.store, Replica: p.replica, Peer: n.repairPeerFor, Coordinator: p.coord, Clock: p.replica,
-		Table: n.table, Hash: n.hash, Slow: p.coord.Slow, Events: o.RepairEvents(), Rate: n.repairRate.Load, Link: n.linkTo,
+		Table: n.table, Hash: n.hash, Slow: p.coord.Slow, Events: n.noteRepairs(o.RepairEvents()), Rate: n.repairRate.Load, Link: n.linkTo,
 		Tombstones: func() int64 { return p.store.Status().Tombstones - copiedTombstones.Load() }, // a backlog is no overload
 		Records: func(part int) int64 {
 			tally := p.store.Tally(part)
@@ -151,7 +153,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Start: n.identity.Start, IncarnationID: n.identity.IncarnationID,
 		Local: o.Local(localHandler{p.replica, p.coord, n}), Feed: p.feed.After, Describe: n.describe,
 		// The other nodes.
-		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
+		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, Inspect: n.inspect, OnPeerState: n.onPeerState,
 		Wall: p.replica.Wall, OnClock: n.hearClock, Agreed: n.clock.Agreed, OnAgreed: n.clock.Adopt,
 		HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled,
 		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn, Policy: n.policy,

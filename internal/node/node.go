@@ -19,7 +19,8 @@
 // peers remember (rollback.go). The node and its etcd take part in the cluster only after that check.
 //
 // commands.go carries out the operator's commands. condition.go and verdict.go gather the facts that package health
-// judges, and status.go answers /_cluster_status. overview.go adds the other nodes' statuses, for the page. policy.go
+// judges, and status.go answers /_cluster_status. overview.go adds the other nodes' statuses, for the page.
+// faults.go looks for half-broken nodes. usage.go and bugreport.go ask all nodes, through gather.go. policy.go
 // connects package access, which keeps the tokens and rules that the cluster holds.
 package node
 
@@ -37,6 +38,7 @@ import (
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/bugreport"
 	"github.com/estorajed/estorajed/internal/chain"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
@@ -103,6 +105,7 @@ type Config struct {
 	Metrics       *observe.Metrics
 	Logger        hclog.Logger
 	AuditLogger   hclog.Logger            // see observe.Config
+	RecentLog     *bugreport.Log          // the sink of Logger; may be nil
 	Serving       func()                  // called once, when the node accepts requests; may be nil
 	CheckDatabase func(name string) error // see cluster.Config.CheckDatabase; nil skips the check
 }
@@ -147,6 +150,8 @@ type Node struct {
 	tables          tableState
 	verdictCache    verdictCache
 	overviewCache   overviewCache
+	usageCache      shared[usageSamples]
+	faultState      faultState
 	fullDetector    fullDetector
 	largest         atomic.Pointer[[]apitypes.Folder] // nil unless the disk is full
 	removalReported atomic.Bool                       // another node has said that this one was removed

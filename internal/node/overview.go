@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -14,19 +12,12 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-const (
-	// reportTimeout is how long an overview waits for a node that hangs. It is below observe.DefaultSlow, so that an
-	// open page does not fill the log with slow requests.
-	reportTimeout  = 750 * time.Millisecond
-	overviewMaxAge = time.Second
-)
+// reportTimeout is how long an overview waits for a node that hangs. It is below observe.DefaultSlow, so that an open
+// page does not fill the log with slow requests.
+const reportTimeout = 750 * time.Millisecond
 
-// An overviewCache lets all viewers share one overview, so that their number does not matter to the other nodes.
 type overviewCache struct {
-	mu     sync.Mutex // guards the fields below; held while an overview is made, so other viewers wait for that one
-	latest overview.Sources
-	madeAt time.Time
-
+	shared[overview.Sources]
 	keepHistories sync.Map // ring.NodeID → rules.KeepHistory, as last reported; it stays while that node is down
 }
 
@@ -46,17 +37,13 @@ func (n *Node) statusOf(name string) apitypes.Status {
 }
 
 func (n *Node) recentSources() overview.Sources {
-	c := &n.overviewCache
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if time.Since(c.madeAt) >= overviewMaxAge {
-		c.latest = n.overviewSources()
-		c.madeAt = time.Now()
-		for id, r := range c.latest.Reports {
-			c.keepHistories.Store(id, r.KeepHistory)
+	return n.overviewCache.get(func() overview.Sources {
+		s := n.overviewSources()
+		for id, r := range s.Reports {
+			n.overviewCache.keepHistories.Store(id, r.KeepHistory)
 		}
-	}
-	return c.latest
+		return s
+	})
 }
 
 func (n *Node) overviewSources() overview.Sources {
@@ -69,6 +56,7 @@ func (n *Node) overviewSources() overview.Sources {
 	if v.Table == nil {
 		return s
 	}
+	s.Links = v.Links()
 	switch {
 	case own.Waiting == "":
 		s.Ring, s.Forgotten = overview.Spans(v, true), v.Awaited()
@@ -80,28 +68,10 @@ func (n *Node) overviewSources() overview.Sources {
 	return s
 }
 
-// askForReports asks all other members at once. One that is down, slow or of an earlier release is left out.
 func (n *Node) askForReports() map[ring.NodeID]overview.Report {
-	parts := n.parts.Load()
-	if parts == nil {
-		return map[ring.NodeID]overview.Report{}
-	}
-	// No single viewer may cancel the requests.
-	return askAll(context.Background(), n.view.Load(), reportTimeout, func(ctx context.Context, id ring.NodeID) (r overview.Report, err error) {
-		other := parts.peers.To(id)
-		if other == nil {
-			return r, errors.New("the node is no peer")
-		}
-		b, err := other.Describe(ctx)
-		if err == nil {
-			err = json.Unmarshal(b, &r)
-		}
-		return r, err
-	})
+	reports, _ := gather[overview.Report](context.Background(), n, "", reportTimeout)
+	return reports
 }
-
-// describe answers another node's askForReports.
-func (n *Node) describe() ([]byte, error) { return json.Marshal(n.selfReport(n.status())) }
 
 // selfReport leaves out the parts of s that the other nodes know themselves.
 func (n *Node) selfReport(s apitypes.Status) overview.Report {

@@ -104,7 +104,11 @@ func (n *Node) fetch(ctx context.Context, from ring.NodeID, k key.Key, _ registe
 	if p == nil {
 		return register.Record{}, nil, register.ErrUnreachable
 	}
-	return p.Read(ctx, k)
+	rec, body, err := p.Read(ctx, k)
+	if body == nil {
+		return rec, nil, err
+	}
+	return rec, fetchedValue{body, &n.faultState}, err
 }
 
 // repairPeer adapts a peer connection to repair.Peer.

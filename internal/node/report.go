@@ -19,10 +19,18 @@ func (n *Node) report() health.Report {
 		Clock: clock.Now, Stored: clock.Stored, Bound: clock.Bound, Policy: n.policy.Serial(), SavedPolicy: n.policy.Saved(),
 		State: fit.State, Ready: fit.Ready(), Epoch: view.Table.Epoch, Full: n.diskFull(), Behind: p.repair.NodesBehind(), SlowSync: p.replica.SlowSync(),
 		Incomplete: ring.NewPartitions(p.repair.Incomplete()), Damaged: ring.NewPartitions(p.store.UntrustedPartitions()),
+		SyncTime: n.disk.SyncTime(), Pause: time.Duration(n.faultState.pause.Load()), RepairIdle: time.Duration(n.faultState.repairIdle.Load()),
 	}
 	for _, m := range view.Members {
-		if other := p.peers.To(m.Node); other != nil && !other.Up() {
+		other := p.peers.To(m.Node)
+		if other == nil {
+			continue
+		}
+		if !other.Up() {
 			s.Unreachable = append(s.Unreachable, m.Node)
+		}
+		if path, ok := other.Path(); ok {
+			s.Paths = append(s.Paths, path)
 		}
 	}
 	return s

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/rollback"
 	"github.com/estorajed/estorajed/internal/security"
@@ -42,6 +43,7 @@ func (n *Node) run(ctx context.Context) error {
 	probeCtx, stopProbe := context.WithCancel(context.Background())
 	defer stopProbe()
 	probe.Go(func() { hang.Probe(probeCtx, n.disk.Watch(n.fs)) })
+	probe.Go(func() { n.disk.TimeIdleSyncs(probeCtx, n.disk.Watch(n.fs), datadir.TokenFile) })
 	runCtx, cancel := context.WithCancel(ctx) // also ends when a task fails
 	defer cancel()
 	defer context.AfterFunc(n.haltCtx, cancel)()
@@ -93,7 +95,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 			return p.store.Scrub(ctx, store.Pace{Period: n.config.ScrubPeriod, BytesPerSecond: store.MaxScrubRate})
 		},
 		func(ctx context.Context) error { n.persistPeerProgress(ctx, p.peers); return nil },
-		n.resumeJoining, n.discardMovedLoop, n.policy.Run, n.runKeepHistory,
+		n.resumeJoining, n.discardMovedLoop, n.policy.Run, n.runKeepHistory, n.keepTokenUses,
 	)
 	t.hub = t.launch(taskCtx, p.runHub)
 	n.awaitRegistration(ctx)
@@ -115,7 +117,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	if n.config.Serving != nil {
 		n.config.Serving()
 	}
-	t.repair = t.launch(taskCtx, p.repair.Run, n.chain.Expirer.Run, n.chain.Ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks)
+	t.repair = t.launch(taskCtx, p.repair.Run, n.chain.Expirer.Run, n.chain.Ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks, n.watchFaults, n.watchPauses)
 	return nil
 }
 

@@ -125,7 +125,7 @@ func (n *Node) status() apitypes.Status {
 
 // statusAndVerdict also returns the verdict behind the status. It is zero while the node is forming its cluster.
 func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
-	s := apitypes.Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []apitypes.Member{}, Moves: []string{}}
+	s := apitypes.Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []apitypes.Member{}, Moves: []string{}, Faults: []health.Fault{}}
 	s.Rules, s.Prefixes, s.Own = n.rules.Load().Digest(), n.prefixStatuses(), n.policy.OwnSettings()
 	s.Exposed = new(!n.config.IsLoopback && !n.config.Tokens.Required() && (n.config.Certificates == nil || !n.config.Mutual))
 	if s.CA = n.caPin(); n.policy.Held() {
@@ -149,9 +149,7 @@ func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 	describeMoves(&s, moves, view.NameOf)
 	if n.serving() {
 		setCounts(&s, v.Assessment)
-		if spare := max(len(s.Etcd.Voters)-1, 0) / 2; spare < (min(len(view.Members), view.Settings.MaxVoters)-1)/2 { // etcd has yet to grow
-			s.Survives = min(s.Survives, spare)
-		}
+		s.Faults, s.Survives = append(s.Faults, v.Faults...), v.Survives(s.Etcd.Voters)
 		s.Verdict, s.Outlook, s.Etcd.Problem = v.String(), v.Outlook(movesOf(moves)), n.nodeProblem(v.Served())
 		s.Verdict = health.Join(s.Verdict, n.longValuesProblem())
 		if !v.Served() { // programs written for earlier releases look for an outage here
@@ -252,6 +250,7 @@ func (n *Node) memberStatus(m cluster.Member) apitypes.Member {
 		member.Epoch = n.table().Epoch
 		clusterStatus := n.cluster.Status()
 		member.Expected, member.Requests = clusterStatus.ExpectedPrimary+clusterStatus.ExpectedReplicas, n.config.Metrics.KeyRequests()
+		member.Traffic = new(n.config.Metrics.Traffic())
 		member.Storage = &apitypes.Storage{Keys: status.Keys, Tombstones: status.Tombstones, Bytes: status.Bytes, FreeBytes: status.Usage.Free, SizeBytes: status.Usage.Size}
 		member.Storage.RefusedBytes = n.fullDetector.refusedBytes(status, time.Now())
 		member.Storage.Index = &apitypes.Index{Ready: status.Index.Ready, Progress: status.Index.Done, Bytes: status.Index.Bytes}
@@ -297,7 +296,7 @@ func (n *Node) etcdStatus(view *cluster.View, reports map[ring.NodeID]health.Rep
 		if view != nil && n.serving() {
 			_, m, err := nodeIntentFor(&cluster.Intent{}, view.Members, v.Name)
 			_, up := reports[m.Node]
-			voter.Healthy = v.Healthy && up
+			voter.Healthy = v.Healthy && (up || slices.ContainsFunc(n.faults(), func(f health.Fault) bool { return f.Cuts(v.Name) }))
 			voter.Former = !voter.Healthy && (err != nil || !m.Votes())
 		}
 		voter.Leader = v.Leader && voter.Healthy

@@ -36,7 +36,7 @@ func (n *Node) verdict(view *cluster.View) health.Verdict {
 func (n *Node) clusterFacts(view *cluster.View) health.Cluster {
 	return health.Cluster{
 		Table: view.Table, Replicas: view.Settings.Replicas, MaxVoters: view.Settings.MaxVoters, Name: view.NameOf,
-		Members: n.cluster.Intent().RingMembers(view.Members), Forgotten: view.Unreplaced(), Reports: n.reports(view),
+		Members: n.cluster.Intent().RingMembers(view.Members), Forgotten: view.Unreplaced(), Reports: n.reports(view), Faults: n.faults(),
 	}
 }
 
@@ -88,7 +88,11 @@ func (n *Node) problem() string {
 		return n.nodeProblem(true)
 	}
 	v := n.verdict(n.view.Load())
-	return health.Join(v.Trouble(), n.longValuesProblem(), n.nodeProblem(v.Served()))
+	var problems []string
+	for _, f := range v.Faults {
+		problems = append(problems, f.Text)
+	}
+	return health.Join(append(problems, v.Trouble(), n.longValuesProblem(), n.nodeProblem(v.Served()))...)
 }
 
 // cutOff implements api.Config.CutOff.
@@ -150,7 +154,7 @@ func (n *Node) nodeProblem(keysServed bool) string {
 	if msg != "" && keysServed {
 		msg += "; keys are served"
 	}
-	msg = health.Join(msg, n.linkProblem(), n.clockProblem(), n.certificateProblem())
+	msg = health.Join(msg, n.clockProblem(), n.certificateProblem())
 	if open, limit := n.connections(); open >= limit {
 		msg = health.Join(msg, fmt.Sprintf("all %d connections are in use, so further ones are closed after one request, and may get 429", limit))
 	}

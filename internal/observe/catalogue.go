@@ -84,6 +84,7 @@ type families struct {
 	CoordinatorDuration telemetry.Histograms // op, consistency; seconds
 	QuorumDuration      telemetry.Histograms // phase; seconds
 	ReplicaSilences     telemetry.Counters   // phase
+	SlowUploads         telemetry.Counters
 	FoldedWrites        telemetry.Counters   // result
 	TurnWait            telemetry.Histograms // seconds
 	CoordinatorOverload telemetry.Counters   // name of the limit that was reached
@@ -163,7 +164,7 @@ type families struct {
 // table returns one catalogue row per metric. A row refers to a field of f, or reads the status of a part.
 func (f *families) table(build Build) []telemetry.Metric {
 	return slices.Concat(
-		f.http(), f.coordinator(), f.list(), f.expiry(), f.prefix(), f.watch(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
+		f.http(), f.usage(), f.coordinator(), f.list(), f.expiry(), f.prefix(), f.watch(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
 		f.peer(), f.repair(), f.cluster(), f.rebalance(), f.disk(), f.node(build),
 	)
 }

@@ -137,6 +137,12 @@ func (o *Observer) ReplicaEvents() replica.Events {
 	}
 }
 
+// The latency objective allows an upload so much time, beside that which its client takes.
+const (
+	uploadObjective       = 250 * time.Millisecond
+	uploadObjectivePerMiB = 50 * time.Millisecond
+)
+
 // CoordinatorEvents returns callbacks that count the coordinator's events and add them to the current span. self is the
 // ID of this node.
 func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
@@ -149,6 +155,15 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 			m.TurnWait.At().Observe(took.Seconds(), traceOf(ctx))
 			if span := telemetry.SpanOf(ctx); span.Recording() {
 				span.Event("turn", millisKey.Float64(millis(took)))
+			}
+		},
+		Staged: func(ctx context.Context, bytes int64, took time.Duration) {
+			if took <= uploadObjective+time.Duration(bytes>>20)*uploadObjectivePerMiB {
+				return
+			}
+			m.SlowUploads.At().Inc()
+			if r := requestOf(ctx); r != nil && took > o.slowThreshold {
+				r.slowUpload.Store(true)
 			}
 		},
 		Folded: func(ctx context.Context, writes int, succeeded bool) {

@@ -40,7 +40,7 @@ func (f *families) expiry() []telemetry.Metric {
 		},
 		{
 			Name: "expiry_queue_keys", Unit: "keys",
-			Help:   "Copies on this node that the sweep holds in memory, because they are due within ten minutes.",
+			Help:   "Copies that the sweep holds in memory, being due within ten minutes.",
 			Use:    "At most 131,072. The sweep finds the others in the index.",
 			Target: telemetry.GaugeOf(func(s expiry.Status) float64 { return float64(s.Queued) }),
 		},
@@ -52,7 +52,7 @@ func (f *families) expiry() []telemetry.Metric {
 		},
 		{
 			Name: "expiry_clocks", Unit: "clocks",
-			Help:   "Wall clocks that this node has heard in the last 3 seconds, including its own.",
+			Help:   "Wall clocks heard in the last 3 seconds, including this node's.",
 			Use:    "A member of a cluster needs two. With one, no key expires, and writes with a ttl get 503.",
 			Target: telemetry.GaugeOf(func(s expiry.Status) float64 { return float64(s.Clocks) }),
 		},

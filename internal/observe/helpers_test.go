@@ -42,6 +42,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/disktest"
 	"github.com/estorajed/estorajed/internal/telemetry"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/usage"
 	"github.com/estorajed/estorajed/internal/watch"
 )
 
@@ -120,6 +121,8 @@ func freshStatus() observe.Status {
 		Connections:   func() (int, int) { return 1, 2 },
 		TokensRefused: func() bool { return false },
 		EndingTokens:  func() []*token.Token { return []*token.Token{{Name: "ci", Expires: time.Unix(2e9, 0)}} },
+		Faults:        func() []health.Fault { return []health.Fault{{Node: "n2", Cause: health.SlowDisk}} },
+		Usage:         func() map[string]usage.Total { return map[string]usage.Total{"ci": {}} },
 		PolicySerial:  func() uint64 { return 0 },
 		CertExpiry:    func() time.Time { return time.Time{} },
 		Rebalancer:    func() rebalance.Status { return rebalance.Status{} },

@@ -44,6 +44,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/telemetry"
+	"github.com/estorajed/estorajed/internal/usage"
 )
 
 // Config configures an Observer. Metrics, Tracer, Logger and Hash are required.
@@ -80,6 +81,7 @@ type Observer struct {
 	quickThreshold time.Duration
 	scrubPeriod    time.Duration
 	recent         recentRequests
+	meter          usage.Meter
 	lateAnswers    sync.Map // maps a ring.NodeID to an *atomic.Uint64 that counts how often that node answered too slowly
 }
 

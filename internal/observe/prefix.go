@@ -64,7 +64,7 @@ func (f *families) prefix() []telemetry.Metric {
 		},
 		{
 			Name: "prefix_quota_used_bytes", Unit: "bytes", Labels: byPrefix,
-			Help:   "Disk space that counts for the prefix's quota. It includes longer prefixes that have no quota of their own.",
+			Help:   "Disk space that counts for the prefix's quota, with longer prefixes that have none.",
 			Use:    "At the quota, writes get 413. A quota that evicts stays near 90 %.",
 			Target: telemetry.GaugeOf(func(s limitedPrefix) float64 { return float64(s.QuotaUsed) }),
 		},
@@ -82,7 +82,7 @@ func (f *families) prefix() []telemetry.Metric {
 		},
 		{
 			Name: "prefix_eviction_age_seconds", Unit: "seconds", Labels: byPrefix,
-			Help:   "Time since the entry that this node evicted last was written or renewed; 0 before the first.",
+			Help:   "Time since the last evicted entry was written or renewed; 0 if none.",
 			Use:    "How long an unused entry stays. If that is less than the time between two builds, raise the quota.",
 			Target: telemetry.GaugeOf(func(s limitedPrefix) float64 { return s.EvictionAge.Seconds() }),
 		},

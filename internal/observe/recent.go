@@ -16,10 +16,10 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A node keeps this many of its latest requests for /_requests. Refusals are counted apart, because any client can
-// cause a flood of them.
+// A node keeps its latest requests for /_requests. Each kind has its own limit, so a flood of one hides no other.
 const (
-	recentFailures = 150 // slow, failed or cut off
+	recentFailures = 150 // failed or cut off
+	recentSlow     = 100
 	recentRefusals = 50
 	recentErrorMax = 300 // characters of a request's error
 )
@@ -28,30 +28,30 @@ const (
 type recentRequests struct {
 	mu       sync.Mutex         // guards the fields below
 	requests []apitypes.Request // oldest first
-	refusals int                // how many of them are refusals
+	counts   [3]int             // by kind
 }
 
 func (r *recentRequests) add(request apitypes.Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	request.Time = time.Now().UTC().Format("2006-01-02T15:04:05.000Z07:00")
-	refusal := isRefusal(&request)
-	switch {
-	case refusal && r.refusals < recentRefusals:
-		r.refusals++
-	case refusal || len(r.requests)-r.refusals == recentFailures:
-		oldest := 0
-		for isRefusal(&r.requests[oldest]) != refusal {
-			oldest++
-		}
+	if kind, limit := kindOf(&request); r.counts[kind] < limit {
+		r.counts[kind]++
+	} else {
+		oldest := slices.IndexFunc(r.requests, func(old apitypes.Request) bool { k, _ := kindOf(&old); return k == kind })
 		r.requests = slices.Delete(r.requests, oldest, oldest+1)
 	}
 	r.requests = append(r.requests, request)
 }
 
-// isRefusal reports whether the request was merely wrong.
-func isRefusal(r *apitypes.Request) bool {
-	return !r.Slow && r.Status < api.StatusClientGone && r.Status != http.StatusTooManyRequests && r.Status != http.StatusRequestTimeout
+func kindOf(r *apitypes.Request) (kind, limit int) {
+	switch {
+	case r.Slow:
+		return 0, recentSlow
+	case r.Status >= api.StatusClientGone || r.Status == http.StatusTooManyRequests || r.Status == http.StatusRequestTimeout:
+		return 1, recentFailures
+	}
+	return 2, recentRefusals
 }
 
 // RecentRequests answers /_requests.
@@ -60,15 +60,19 @@ func (o *Observer) RecentRequests() apitypes.RecentRequests {
 	defer o.recent.mu.Unlock()
 	requests := append([]apitypes.Request{}, o.recent.requests...)
 	slices.Reverse(requests)
-	return apitypes.RecentRequests{Node: o.selfName, SlowSeconds: o.slowThreshold.Seconds(), Capacity: recentFailures + recentRefusals, Requests: requests}
+	return apitypes.RecentRequests{Node: o.selfName, SlowSeconds: o.slowThreshold.Seconds(), Capacity: recentFailures + recentSlow + recentRefusals, Requests: requests}
 }
 
 // remember keeps a finished request for /_requests, unless it ended normally.
-func (ro *requestObserver) remember(ctx context.Context, state *requestContext, s api.Summary, slow bool) {
-	if s.Route == api.RouteReady || s.Route == api.RouteHealth || !slow && endedNormally(state.req, s) {
+func (ro *requestObserver) remember(ctx context.Context, state *requestContext, s api.Summary, steps []apitypes.Step) {
+	slow := steps != nil
+	if s.Route == api.RouteReady || s.Route == api.RouteHealth || !slow && endedNormally(state.req, &s) {
 		return
 	}
-	r := apitypes.Request{Method: s.Method, Route: s.Route, Token: s.Token, Status: s.Status, Seconds: s.Elapsed.Seconds(), Slow: slow}
+	r := apitypes.Request{Method: s.Method, Route: s.Route, Token: tokenOf(&s), Status: s.Status, Seconds: s.Elapsed.Seconds(), Slow: slow, Steps: steps}
+	if client, _ := api.ClientAddress(state.req); client.IsValid() {
+		r.Client = client.String()
+	}
 	r.Coordinator, _ = ro.Hop(ctx)
 	if t := traceOf(ctx); !t.IsZero() {
 		r.TraceID = t.ID.String()
@@ -78,14 +82,16 @@ func (ro *requestObserver) remember(ctx context.Context, state *requestContext, 
 	if hash, ok := ro.keyHashOf(state.req, s.Route); ok && granted {
 		r.KeyHash = hash
 	}
-	if s.Status >= http.StatusBadRequest {
+	if s.Status == http.StatusUnauthorized && r.Token != s.Token {
+		r.Error = "the token is " + s.Refused.Reason
+	} else if s.Status >= http.StatusBadRequest {
 		r.Error = fmt.Sprintf("%.*s", recentErrorMax, describeFailure(state, s.Status))
 	}
 	ro.recent.add(r)
 }
 
 // endedNormally reports whether a status is one that correct clients get every day.
-func endedNormally(r *http.Request, s api.Summary) bool {
+func endedNormally(r *http.Request, s *api.Summary) bool {
 	switch s.Status {
 	case http.StatusNotFound, http.StatusPreconditionFailed, http.StatusRequestedRangeNotSatisfiable, http.StatusLocked:
 		return true

@@ -9,8 +9,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/observe"
@@ -102,9 +104,12 @@ func TestKeptRequestsNeverShowTheirKey(t *testing.T) {
 	}
 }
 
-func TestRefusalsDoNotPushFailuresOut(t *testing.T) {
+func TestOneKindOfRequestPushesNoOtherOut(t *testing.T) {
 	o, report := newRecorder(t)
 	const each = 1000
+	for range each {
+		report(ending{status: 200, elapsed: time.Minute})
+	}
 	for i := range 2 * each {
 		report(ending{status: []int{503, 429, 408, 499, 400, 401, 403, 413}[i/each*4+i%4], elapsed: time.Duration(i) * time.Microsecond})
 	}
@@ -112,7 +117,7 @@ func TestRefusalsDoNotPushFailuresOut(t *testing.T) {
 	if len(got.Requests) != got.Capacity {
 		t.Fatalf("%d requests are kept, want %d", len(got.Requests), got.Capacity)
 	}
-	for i, r := range got.Requests {
+	for i, r := range got.Requests[:200] { // the slow ones follow
 		want := 2*each - 1 - i // the latest 50 refusals, then the latest failures
 		if i >= 50 {
 			want = each - 1 - (i - 50)
@@ -146,4 +151,29 @@ func TestTrafficCountsOnlyRequestsForKeys(t *testing.T) {
 	if after := countSeries(t, s.metrics); after != series {
 		t.Errorf("reading the traffic changed the number of series from %d to %d", series, after)
 	}
+}
+
+func TestRefusedTokensAreLoggedAtALimitedRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{})}
+		events := s.newObserver(t, "", 0).Requests()
+		knock := func(name, reason string) {
+			ctx := events.Started(t.Context(), httptest.NewRequest("GET", "/k", nil), api.RouteKey)
+			events.Finished(ctx, api.Summary{Route: api.RouteKey, Method: "GET", Status: 401, Refused: token.Refusal{Name: name, Reason: reason}})
+		}
+		for i := range 100 {
+			knock(fmt.Sprint("made-up-", i), token.Unknown)
+		}
+		for range 130 {
+			knock("old", token.Revoked)
+			time.Sleep(time.Second)
+		}
+		count := map[any]int{}
+		for _, line := range s.log.withMessage(t, "a client uses a token that is not valid") {
+			count[line["reason"]]++
+		}
+		if count[token.Unknown] != 20 || count[token.Revoked] != 3 {
+			t.Errorf("lines by reason: %v; want 20 of unknown tokens, and one a minute of the revoked one", count)
+		}
+	})
 }

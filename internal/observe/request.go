@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/netip"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -17,11 +17,13 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/telemetry"
+	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // DefaultSlow is the default of Config.Slow: a request that takes longer is logged as slow.
@@ -65,6 +67,7 @@ type requestObserver struct {
 	logLimiter          *rate.Limiter
 	refusalLogLimiter   *rate.Limiter
 	handshakeLogLimiter *rate.Limiter
+	refusedTokens       refusedTokens
 }
 
 // maxRefusalLinesPerSecond limits the lines about requests that a valid token was refused. They have a limit of their
@@ -81,6 +84,9 @@ type requestContext struct {
 	req   *http.Request
 	route int // index in Routes
 	span  telemetry.Span
+	steps timing.Steps
+
+	slowUpload atomic.Bool // the replicas have held it up, so its size is no excuse
 
 	// Used only by the request's own goroutine.
 	cause       error       // why the request failed
@@ -92,8 +98,11 @@ type requestContext struct {
 type requestKey struct{}
 
 func (r *requestContext) Value(key any) any {
-	if _, ok := key.(requestKey); ok {
+	switch key.(type) {
+	case requestKey:
 		return r
+	case timing.Key:
+		return &r.steps
 	}
 	return r.Context.Value(key)
 }
@@ -164,13 +173,18 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 		ro.listFinished(state, s, t)
 	}
 	slow := s.Status != http.StatusTooManyRequests && s.Elapsed-s.Waited > ro.slowThreshold+time.Duration(s.BytesIn+s.BytesOut)*time.Second/minTransferRate
-	if slow {
+	if slow = slow || state.slowUpload.Load(); slow {
 		m.HTTPSlow.At(route).Inc()
 	}
 	if s.Status >= http.StatusBadRequest || slow || state.cause != nil || ro.logger.IsDebug() {
-		ro.log(ctx, state, s, slow)
-		ro.remember(ctx, state, s, slow)
+		var steps []apitypes.Step
+		if slow {
+			steps = ro.stepsOf(state, s)
+		}
+		ro.log(ctx, state, s, steps)
+		ro.remember(ctx, state, s, steps)
 	}
+	ro.countUsage(ctx, state, &s)
 	if s.AuditedKey != "" {
 		ro.auditLogger.Info("audit", logFields(ctx, "method", s.Method, "route", s.Route, "key", s.AuditedKey, "token", s.Token, "client", clientAddr(state.req), "status", s.Status, "etag", s.AuditedETag, "remote", state.req.RemoteAddr)...)
 	}
@@ -181,9 +195,9 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 
 func statusClass(status int) int { return min(max(status/100-1, Class1xx), Class5xx) }
 
-// log writes the request's log line, unless the line's log level is disabled.
-func (ro *requestObserver) log(ctx context.Context, state *requestContext, s api.Summary, slow bool) {
-	level := hclog.Debug
+// log writes the request's log line, unless the line's log level is disabled. Only a slow request has steps.
+func (ro *requestObserver) log(ctx context.Context, state *requestContext, s api.Summary, steps []apitypes.Step) {
+	level, slow := hclog.Debug, steps != nil
 	isRefused := s.Token != "" && state.rejection != "" && s.Status < http.StatusInternalServerError
 	switch {
 	case s.Route == api.RouteReady || s.Route == api.RouteHealth: // for a probe, 503 is a normal answer
@@ -211,6 +225,9 @@ func (ro *requestObserver) log(ctx context.Context, state *requestContext, s api
 		message = "refused request"
 	}
 	args := logFields(ctx, "method", s.Method, "route", s.Route, "status", s.Status, "elapsed", s.Elapsed.String(), "bytes_in", s.BytesIn, "bytes_out", s.BytesOut)
+	if slow {
+		args = append(args, "steps", formatSteps(steps))
+	}
 	if hash, ok := ro.keyHashOf(state.req, s.Route); ok {
 		args = append(args, "key_hash", hash)
 	}
@@ -230,11 +247,8 @@ func (ro *requestObserver) log(ctx context.Context, state *requestContext, s api
 // clientAddr returns the client's address. It prefers the last X-Forwarded-For entry, which a load balancer adds, and
 // falls back to the connection's remote address. Any client can send that header, so lines also have the field remote.
 func clientAddr(r *http.Request) string {
-	if forwardedFor := r.Header["X-Forwarded-For"]; len(forwardedFor) > 0 {
-		last := forwardedFor[len(forwardedFor)-1]
-		if addr, err := netip.ParseAddr(strings.TrimSpace(last[strings.LastIndexByte(last, ',')+1:])); err == nil {
-			return addr.String()
-		}
+	if client, remote := api.ClientAddress(r); client != remote {
+		return client.String()
 	}
 	return r.RemoteAddr
 }

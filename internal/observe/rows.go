@@ -17,13 +17,13 @@ func (f *families) http() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "http_requests_total", Unit: "requests", Labels: []telemetry.Label{Routes, Methods, Codes}, Essential: true, Fold: foldRequestCode, Target: &f.HTTPRequests,
-			Help: "Requests answered, by status code; 499 means that the client disconnected first.",
+			Help: "Requests answered, by status code; 499 if the client left first.",
 			Use:  "The rate shows the load. The share of 5xx on /{key} counts against the error budget.",
 		},
 		{
 			Name: "http_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Routes, Methods, CodeClasses}, Essential: true, Fold: foldRequest,
 			Buckets: telemetry.DurationBuckets(), Lazy: hideUnusedDuration, Target: &f.HTTPDuration,
-			Help: "Time from receiving the request header to sending the last byte of the response.",
+			Help: "Time from the request's header to the response's last byte.",
 			Use:  "Watch p50, p99 and p99.9 by route and method. Exemplars link to traces.",
 		},
 		{
@@ -70,19 +70,19 @@ func (f *families) http() []telemetry.Metric {
 		},
 		{
 			Name: "http_token_file_refused", Unit: "0 or 1",
-			Help:   "1 while a change of the token file has no effect: the file is invalid, or the cluster holds the tokens.",
+			Help:   "1 while an edit of the token file has no effect: it is invalid, or a policy holds.",
 			Use:    "If 1, revoked tokens may still work. The log says why.",
 			Target: telemetry.FlagOf(func(s tokensRefused) bool { return bool(s) }),
 		},
 		{
 			Name: "token_expiry_timestamp_seconds", Unit: "seconds since 1970", Labels: []telemetry.Label{Token},
-			Help:   "When a token expires. Only tokens with a TTL that this node has accepted within the last day are listed.",
+			Help:   "When a token that was used within the last day expires.",
 			Use:    "Make its successor before then.",
 			Target: telemetry.GaugeOf(func(s tokenExpiry) float64 { return unixSeconds(time.Time(s)) }),
 		},
 		{
 			Name: "policy_serial", Unit: "number",
-			Help:   "The version of the cluster's tokens and rules that this node obeys; 0 if the cluster has never held any.",
+			Help:   "Version of the cluster's tokens and rules that this node obeys; 0 if none.",
 			Use:    "It rises with each change. A node whose serial stays lower is cut off.",
 			Target: telemetry.GaugeOf(func(s policySerial) float64 { return float64(s) }),
 		},
@@ -118,18 +118,23 @@ func (f *families) coordinator() []telemetry.Metric {
 			Use:  "High values mean that most writes go to a few keys.",
 		},
 		{
+			Name: "coordinator_slow_uploads_total", Unit: "uploads", Target: &f.SlowUploads,
+			Help: "Uploads that waited for replicas over 250 ms plus 50 ms a MiB.",
+			Use:  "Each counts against the latency objective. The time that the client takes is left out.",
+		},
+		{
 			Name: "coordinator_folded_writes_total", Unit: "writes", Labels: []telemetry.Label{FoldResults}, Target: &f.FoldedWrites,
-			Help: "Queued writes of one key that tried to share a round, by whether the round succeeded.",
+			Help: "Queued writes of one key that tried to share a round, by its result.",
 			Use:  "'shared' rises with a hot key: up to eight writes then cost one sync. 'split' writes went on alone, because the key was new, another node was writing it, or the round failed.",
 		},
 		{
 			Name: "coordinator_overloads_total", Unit: "operations", Labels: []telemetry.Label{Overloads}, Target: &f.CoordinatorOverload,
-			Help: "Operations rejected because the node, or the queue for their key, was overloaded.",
+			Help: "Operations rejected by an overloaded node or key queue.",
 			Use:  "The label value 'operations' means that the whole node is overloaded: slow the clients down, or use faster machines. 'turn' means that too many clients write the same key. The label value 'patience' is unused and always 0.",
 		},
 		{
 			Name: "coordinator_late_answers_total", Unit: "answers", Labels: []telemetry.Label{Nodes},
-			Help:   "Times that a peer was so slow to answer that this node asked other replicas instead.",
+			Help:   "Times that a peer was so slow that other replicas were asked.",
 			Use:    "If the same peer stands out on all nodes, its disk or its network is slow.",
 			Target: telemetry.CounterOf(func(s lateAnswers) float64 { return float64(s) }),
 		},
@@ -141,7 +146,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		},
 		{
 			Name: "coordinator_forwards_total", Unit: "operations", Labels: []telemetry.Label{Forwards}, Target: &f.Forwards,
-			Help: "Operations forwarded to another node, because this node has no copy of the key or the key is contended.",
+			Help: "Operations forwarded, for lack of a copy or because the key is contended.",
 			Use:  "If the rate for 'no_copy' is high, clients can save a hop by asking a node that has a copy. The reason 'preferred' means that the key was written recently, so its first live replica that is not distant coordinates the write. Recently means within 50 ms, or within 10 s if the earlier write changed nothing.",
 		},
 		{
@@ -156,7 +161,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		},
 		{
 			Name: "coordinator_hedges_total", Unit: "messages", Target: &f.Hedges,
-			Help: "Messages sent to additional replicas after a late answer, a failure or a disagreement.",
+			Help: "Messages to further replicas after a late, failed or differing answer.",
 			Use:  "A steady rate while no node is down means that a replica is slow.",
 		},
 		{
@@ -194,7 +199,7 @@ func (f *families) register() []telemetry.Metric {
 		},
 		{
 			Name: "register_settles_total", Unit: "rounds", Target: &f.RegisterSettles,
-			Help: "Paxos rounds that proposed a key's state again, because it was unknown whether a majority had accepted it.",
+			Help: "Paxos rounds that proposed a state again that a majority might lack.",
 			Use:  "A steady rate while no node is down means that reads overlap with writes of the same keys.",
 		},
 		{
@@ -204,7 +209,7 @@ func (f *families) register() []telemetry.Metric {
 		},
 		{
 			Name: "register_overwrites_total", Unit: "writes", Target: &f.RegisterOverwrites,
-			Help: "Writes that replaced a value that was unreadable because too many of its copies were damaged.",
+			Help: "Writes that replaced a value with too many damaged copies to be read.",
 			Use:  "The old value is lost, unless it survives in quarantine/ or in an older copy. Check the disks.",
 		},
 	}
@@ -214,7 +219,7 @@ func (f *families) replica() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "replica_wait_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Buckets: telemetry.DurationBuckets(), Target: &f.ReplicaWait,
-			Help: "Time that messages to this replica waited for a key's lock, which is held during disk I/O.",
+			Help: "Time that messages waited for a key's lock, which disk I/O holds.",
 			Use:  "High values mean many concurrent requests for the same keys.",
 		},
 		{
@@ -225,13 +230,13 @@ func (f *families) replica() []telemetry.Metric {
 		},
 		{
 			Name: "replica_promises", Unit: "keys",
-			Help:   "Keys for which the replica holds in-memory Paxos state, such as a promise.",
+			Help:   "Keys with Paxos state in memory, such as a promise.",
 			Use:    "Indicates memory use. Old promises are dropped automatically.",
 			Target: telemetry.GaugeOf(func(s replica.Status) float64 { return float64(s.Promises) }),
 		},
 		{
 			Name: "replica_proven_tombstones", Unit: "keys",
-			Help:   "Tombstones that every replica is known to hold; they are removed once they are old enough.",
+			Help:   "Tombstones known to be on every replica; they go once old enough.",
 			Use:    "If it grows for minutes, some node's clock is far ahead.",
 			Target: telemetry.GaugeOf(func(s replica.Status) float64 { return float64(s.Proven) }),
 		},
@@ -249,7 +254,7 @@ func (f *families) replica() []telemetry.Metric {
 		},
 		{
 			Name: "replica_fetches_total", Unit: "values", Labels: []telemetry.Label{DoneFailed}, Target: &f.ReplicaFetches,
-			Help: "Attempts to fetch a value from another replica, because the local copy did not have the required version.",
+			Help: "Attempts to fetch a version that this replica lacked from another.",
 			Use:  "Rises after outages, and when register_settles_total rises. The result 'error' means that no replica with the value could deliver it.",
 		},
 		{
@@ -283,8 +288,14 @@ func (f *families) node(build Build) []telemetry.Metric {
 			Target: telemetry.FlagOf(func(s health.Fitness) bool { return s.Ready() }),
 		},
 		{
+			Name: "fault", Unit: "1", Labels: []telemetry.Label{{Name: "node"}, {Name: "cause"}, {Name: "peers"}}, Essential: true,
+			Help:   "1 for each half-broken node.",
+			Use:    "'estorajed status' has the details and the next step. If the cause lies in links, peers has their other ends.",
+			Target: telemetry.FlagOf(func(health.Fault) bool { return true }),
+		},
+		{
 			Name: "tls_expiry_timestamp_seconds", Unit: "seconds",
-			Help:   "Unix time at which the node's certificate, or a CA on which it depends, expires; 0 without TLS.",
+			Help:   "Unix time at which the node's certificate or its CA expires; 0 without TLS.",
 			Use:    "Put a new certificate into the -certs directory before then. The node loads it automatically.",
 			Target: telemetry.GaugeOf(func(s certExpiry) float64 { return unixSeconds(time.Time(s)) }),
 		},

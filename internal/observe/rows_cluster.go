@@ -42,7 +42,7 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "cluster_connected", Unit: "0 or 1", Essential: true,
-			Help:   "1 if this node has loaded the cluster state from etcd and is watching for changes.",
+			Help:   "1 if this node has loaded the cluster state from etcd and watches it.",
 			Use:    "If 0, the node uses the last cluster state that it saw. /_cluster_status and the log give the cause.",
 			Target: telemetry.FlagOf(func(s cluster.Status) bool { return s.Connected }),
 		},
@@ -54,13 +54,13 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "cluster_etcd_failed", Unit: "0 or 1", Essential: true,
-			Help:   "1 while this node's etcd is down after a failure; the node uses the other voters meanwhile.",
+			Help:   "1 while this node's etcd has failed, and it uses the other voters.",
 			Use:    "Fix the cause that /_ready and the log report. If cluster_etcd_next_try_seconds is counting down, etcd restarts automatically. If not, restart the node.",
 			Target: telemetry.FlagOf(func(s cluster.Status) bool { return s.Failed != nil }),
 		},
 		{
 			Name: "cluster_etcd_next_try_seconds", Unit: "seconds",
-			Help:   "Time until this node's failed etcd is restarted; 0 if etcd is running or the node needs a restart.",
+			Help:   "Time until a failed etcd is restarted; 0 if it runs, or the node needs a restart.",
 			Use:    "Shows how long to wait after fixing the cause of the failure.",
 			Target: telemetry.GaugeOf(func(s cluster.Status) float64 { return s.NextTry.Seconds() }),
 		},
@@ -72,7 +72,7 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "cluster_etcd_full", Unit: "0 or 1",
-			Help:   "1 while etcd rejects changes because its database reached the quota; keys are still served.",
+			Help:   "1 while etcd is at its quota and rejects changes; keys are still served.",
 			Use:    "The etcd leader frees space automatically within seconds. If the value stays 1, see the leader's log.",
 			Target: telemetry.FlagOf(func(s cluster.Status) bool { return s.Full }),
 		},
@@ -96,7 +96,7 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "ring_epoch", Unit: "epoch", Essential: true,
-			Help:   "Epoch of the latest ring table known to this node; 0 if it has none yet.",
+			Help:   "Epoch of this node's latest ring table; 0 if none.",
 			Use:    "If nodes disagree for more than a few seconds, those with a lower epoch are cut off from etcd.",
 			Target: telemetry.GaugeOf(func(s cluster.Status) float64 { return float64(s.Epoch) }),
 		},
@@ -108,7 +108,7 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "ring_partitions", Unit: "partitions", Labels: []telemetry.Label{Roles}, Essential: true,
-			Help: "Partitions that this node holds, as primary (first in preference order) or as another replica.",
+			Help: "Partitions that this node holds, as first replica (primary) or another.",
 			Use:  "The primary partitions of all nodes add up to the value of the -partitions flag. Each node's share depends on its -weight.",
 			Target: telemetry.GaugesOf(func(s cluster.Status) []float64 {
 				return []float64{RolePrimary: float64(s.Primary), RoleReplica: float64(s.Replicas)}
@@ -116,7 +116,7 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "ring_expected_partitions", Unit: "partitions", Labels: []telemetry.Label{Roles},
-			Help: "Partitions that this node should hold, given its weight and zone; may be fractional.",
+			Help: "Partitions that this node should hold, given its weight and zone.",
 			Use:  "In a balanced ring, ring_partitions is within 1 of this number. A larger gap means that partitions have yet to move; see ring_misplaced_partitions.",
 			Target: telemetry.GaugesOf(func(s cluster.Status) []float64 {
 				return []float64{RolePrimary: s.ExpectedPrimary, RoleReplica: s.ExpectedReplicas}
@@ -124,13 +124,13 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "ring_impaired_partitions", Unit: "partitions", Labels: []telemetry.Label{Impairments}, Essential: true,
-			Help:   "Partitions of the whole ring that are missing a complete copy, as seen by this node.",
+			Help:   "Partitions of the whole ring that lack a complete copy.",
 			Use:    "A copy that is unreachable, lost, still being filled, damaged or read-only counts as missing. Each partition counts under its worst state. 'degraded': all keys are served. 'damaged': the damaged keys cannot be read. 'read_only': writes have no quorum. 'unavailable': reads have none either. 'estorajed status' says why.",
 			Target: telemetry.GaugesOf(impairedPartitions),
 		},
 		{
 			Name: "ring_spare_copies", Unit: "copies",
-			Help:   "Complete copies beyond a majority that the worst partition has, as seen by this node.",
+			Help:   "Complete copies beyond a majority in the ring's worst partition.",
 			Use:    "So many more nodes may fail, whichever they are. At 0, stop no node without asking 'estorajed plan stop'.",
 			Target: telemetry.GaugeOf(func(s spareCopies) float64 { return float64(max(s, 0)) }),
 		},
@@ -141,7 +141,7 @@ func (f *families) rebalance() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "ring_misplaced_partitions", Unit: "partitions", Essential: true,
-			Help:   "Partitions of the whole ring that are not yet on their target nodes, including those being moved.",
+			Help:   "Partitions of the ring that are moving, or have yet to move.",
 			Use:    "Should return to 0 after a drain or a weight change. If it does not, 'estorajed status' shows what blocks the moves.",
 			Target: telemetry.GaugeOf(func(s rebalance.Status) float64 { return float64(s.Misplaced) }),
 		},
@@ -167,7 +167,7 @@ func (f *families) rebalance() []telemetry.Metric {
 		},
 		{
 			Name: "ring_moves_expected_seconds", Unit: "seconds",
-			Help:   "Estimated time until all partitions are on their target nodes and their copies are complete; 0 if nothing is left to do or there is no estimate.",
+			Help:   "Estimated time until all moves and copies are done; 0 if none is left, or unknown.",
 			Use:    "Shows how soon a draining node can be stopped, or how soon the copies of a lost disk are back.",
 			Target: telemetry.GaugeOf(func(s rebalance.Status) float64 { return s.TimeLeft.Seconds() }),
 		},

@@ -70,7 +70,7 @@ func (f *families) list() []telemetry.Metric {
 		},
 		{
 			Name: "list_reads_total", Unit: "keys", Target: &f.ListReads,
-			Help: "Keys that a list had to read one by one, because no majority of their replicas agreed.",
+			Help: "Keys that a list read one by one, as no majority of replicas agreed.",
 			Use:  "If it nears the rate of list_keys_total, lists are slow because one replica is down and another is behind.",
 		},
 	}

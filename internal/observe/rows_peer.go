@@ -46,7 +46,7 @@ func (f *families) peer() []telemetry.Metric {
 		},
 		{
 			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.DurationBuckets(), Target: &f.PeerDuration,
-			Help: "Time that another node took to answer a request; a read is timed to its first byte.",
+			Help: "Time that a peer took to answer; for a read, to the first byte.",
 			Use:  "The kind 'accept' waits for the peer's disk. The kinds 'prepare' and 'look' (reading a replica's state) wait mainly for the network. The kind 'carry' is a write forwarded to the peer, and 'get' is a forwarded read.",
 		},
 		{
@@ -56,7 +56,7 @@ func (f *families) peer() []telemetry.Metric {
 		},
 		{
 			Name: "peer_frames_total", Unit: "frames", Labels: []telemetry.Label{Directions}, Target: &f.PeerFrames,
-			Help: "Frames to and from other nodes: batches of messages, pieces of values, heartbeats.",
+			Help: "Frames to and from peers: batches, pieces of values, heartbeats.",
 			Use:  "Under load, there should be far fewer frames than messages.",
 		},
 		{
@@ -76,7 +76,7 @@ func (f *families) peer() []telemetry.Metric {
 		},
 		{
 			Name: "peer_overloads_total", Unit: "messages", Target: &f.PeerOverloads,
-			Help: "Messages to or from a peer that were refused because too many were already pending for that peer.",
+			Help: "Peer messages refused because too many were pending.",
 			Use:  "Rises when a node cannot keep up with its peers' requests.",
 		},
 	}

@@ -15,7 +15,7 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_hints_dropped_total", Unit: "keys", Target: &f.HintsDropped,
-			Help: "Hints that were dropped because too many were waiting; repair finds the affected keys later by comparing digests.",
+			Help: "Hints dropped because too many waited; repair finds their keys later.",
 			Use:  "Rises when a node misses too many writes, for example in a long outage. That node will take longer to catch up.",
 		},
 		{
@@ -51,24 +51,24 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_listed_entries_total", Unit: "entries", Target: &f.RepairListed,
-			Help: "Entries in the key lists that this node fetched from peers to find out which keys differ.",
+			Help: "Entries of key lists fetched from peers to find keys that differ.",
 			Use:  "Does not rise while the copies agree.",
 		},
 		{
 			Name: "repair_differing_partitions", Unit: "partitions", Labels: peer, Essential: true,
-			Help:   "Partitions that differed between this node and the peer in the last comparison.",
+			Help:   "Partitions that differed from the peer's in the last comparison.",
 			Use:    "If it stays above 0 long after an outage, repair is not making progress.",
 			Target: telemetry.GaugeOf(func(s repair.PeerStatus) float64 { return float64(s.Differing) }),
 		},
 		{
 			Name: "repair_last_agreement_timestamp_seconds", Unit: "seconds", Labels: peer, Essential: true,
-			Help:   "Unix time at which this node's copies last matched the peer's; 0 if they have not matched since the peer came up.",
+			Help:   "Unix time at which this node's copies last matched the peer's; 0 if not since the peer came up.",
 			Use:    "If it is more than a few minutes old, the copies differ or are not being compared.",
 			Target: telemetry.GaugeOf(func(s repair.PeerStatus) float64 { return float64(max(s.AgreedAt.UnixMilli(), 0)) / 1000 }),
 		},
 		{
 			Name: "repair_tombstones_proven_total", Unit: "keys", Labels: []telemetry.Label{DoneFailed}, Target: &f.TombstonesProven,
-			Help: "Tombstones that every replica is known to hold, and that may therefore be removed.",
+			Help: "Tombstones that may be removed, as every replica holds them.",
 			Use:  "The result 'error' means that a replica could not be told to remove the tombstone. The count lags behind deletes by a minute or more. Removal slows down while copies are being repaired, and stops while a node is down.",
 		},
 		{
@@ -78,7 +78,7 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_blocked_keys", Unit: "keys", Labels: []telemetry.Label{RepairObstacles}, Essential: true,
-			Help:   "Keys whose damaged copy cannot be repaired now, because other replicas are also damaged or do not answer.",
+			Help:   "Damaged keys that cannot be repaired now, as other replicas are damaged or silent.",
 			Use:    "Requests for these keys most likely fail with 503. If the cause is 'silent', start the nodes named in the log. If the cause is 'damaged', overwrite the keys; see the runbook.",
 			Target: telemetry.GaugesOf(blockedKeys),
 		},

@@ -16,7 +16,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{StoreOps}, Essential: true, Buckets: telemetry.DurationBuckets(), Target: &f.StoreDuration,
-			Help: "Duration of a store call; a put is timed until it is durable, and a read is timed to its first byte.",
+			Help: "Duration of a store call: a put until it is durable, a read to its first byte.",
 			Use:  "Put latency depends on journal_sync_duration_seconds. Read latency depends on the page cache.",
 		},
 		{
@@ -39,7 +39,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_pending_files", Unit: "files",
-			Help:   "Keys whose latest write is in the journal, but not yet in the key's own file.",
+			Help:   "Keys whose latest write is only in the journal so far.",
 			Use:    "Grows while key files are written more slowly than the journal. Writes block when the journal reaches its size limit.",
 			Target: telemetry.GaugeOf(func(s store.Status) float64 { return float64(s.Pending) }),
 		},
@@ -55,7 +55,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_staging_files", Unit: "files",
-			Help:   "Large values in temporary (staging) files, from the start of the upload until the write is decided.",
+			Help:   "Large values in staging files, from their upload until the write is decided.",
 			Use:    "A high count points to slow uploads.",
 			Target: telemetry.GaugeOf(func(s store.Status) float64 { return float64(s.Staged) }),
 		},
@@ -78,7 +78,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_suspect_leaves", Unit: "leaves",
-			Help:   "Leaves (groups of keys within a partition) in which files vanished or reverted to older versions.",
+			Help:   "Leaves (groups of keys) whose files vanished or reverted.",
 			Use:    "A value above 0 means that something other than the node has changed the data directory. The value returns to 0 once repair has fetched the keys from other nodes.",
 			Target: telemetry.GaugeOf(func(s store.Status) float64 { return float64(s.Suspects) }),
 		},
@@ -94,12 +94,12 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_scrub_suspect_leaves_total", Unit: "leaves", Target: &f.ScrubSuspects,
-			Help: "Leaves (groups of keys within a partition) whose files did not match the leaf's hash during a scrub.",
+			Help: "Leaves (groups of keys) whose files did not match their hash in a scrub.",
 			Use:  "Any increase means that files vanished or were replaced by older versions.",
 		},
 		{
 			Name: "store_scrub_strays_total", Unit: "files", Target: &f.ScrubStrays,
-			Help: "Stray files that the scrub found among the key files; a stray file belongs to no key.",
+			Help: "Files that the scrub found among the key files and that belong to no key.",
 			Use:  "The log names these files. The node does not touch them.",
 		},
 		{
@@ -115,7 +115,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_scrub_due_timestamp_seconds", Unit: "seconds",
-			Help:   "Unix time by which the scrub pass should finish, given -scrub-period; 0 before the first pass.",
+			Help:   "Unix time by which the scrub pass should finish; 0 before the first.",
 			Use:    "If it is in the past, the scrub is late. Either an error blocks the scrub (see the log), or there is too much data to read in one period.",
 			Target: telemetry.GaugeOf(scrubStatus.due),
 		},
@@ -127,19 +127,19 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_index_ready", Unit: "0 or 1", Essential: true,
-			Help:   "1 if the node's sorted index of keys is complete, so that the node takes part in lists.",
+			Help:   "1 if the node's index of keys is complete and serves lists.",
 			Use:    "It is 0 while the index is built, as after the first upgrade. Keys are served meanwhile.",
 			Target: telemetry.FlagOf(func(s store.Status) bool { return s.Index.Ready }),
 		},
 		{
 			Name: "store_index_build_progress_ratio", Unit: "ratio",
-			Help:   "Progress of the build of the index, from 0 to 1; 1 while the index is complete.",
+			Help:   "Progress of the index's build, from 0 to 1 (complete).",
 			Use:    "If it is stuck below 1, 'estorajed status' and the log say why.",
 			Target: telemetry.GaugeOf(func(s store.Status) float64 { return s.Index.Done }),
 		},
 		{
 			Name: "store_index_failures_total", Unit: "failures", Target: &f.IndexFailures,
-			Help: "Times that the running node gave up its index, because it was damaged, wrong or could not be written.",
+			Help: "Times that the running node gave up a damaged, wrong or unwritable index.",
 			Use:  "The node builds a new index by itself. If it happens again, see the log and check the disk.",
 		},
 		{
@@ -150,7 +150,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_index_entries", Unit: "entries",
-			Help:   "Entries in the files of the index, including outdated ones that await a merge.",
+			Help:   "Entries in the index's files, including outdated ones.",
 			Use:    "Merges keep it below about twice store_keys plus store_tombstones.",
 			Target: telemetry.GaugeOf(func(s store.Status) float64 { return float64(s.Index.Entries) }),
 		},
@@ -173,7 +173,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_checkpoint_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Target: &f.CheckpointDuration,
-			Help: "Duration of a checkpoint, from starting a new journal segment to dropping the old ones.",
+			Help: "Duration of a checkpoint, until the old journal segments are dropped.",
 			Use:  "Writes have to wait if the journal fills up before a checkpoint finishes.",
 		},
 		{
@@ -194,7 +194,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_recovery_torn_bytes", Unit: "bytes", Target: &f.RecoveryTorn,
-			Help: "Bytes of an incomplete, unacknowledged journal batch that were discarded at startup.",
+			Help: "Bytes of a torn, unacknowledged journal batch discarded at startup.",
 			Use:  "A value above 0 is normal after a crash. Expect 0 after a clean stop.",
 		},
 	}

@@ -24,7 +24,7 @@ func (f *families) watch() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "watch_waiters", Unit: "requests", Labels: kind,
-			Help: "Requests that wait for a change: long polls with ?wait, and streams of /_watch.",
+			Help: "Requests that wait for a change, with ?wait or at /_watch.",
 			Use:  "Compare it with watch_waiters_limit. Each waiter has a connection, and takes some memory.",
 			Target: telemetry.GaugesOf(func(s watchStatus) []float64 {
 				return []float64{WaiterPoll: float64(s.Polls), WaiterStream: float64(s.Streams)}
@@ -58,7 +58,7 @@ func (f *families) watch() []telemetry.Metric {
 		},
 		{
 			Name: "watch_gaps_total", Unit: "gaps", Labels: []telemetry.Label{GapCauses},
-			Help:   "Times that notices may have been lost, so that long polls read again and streams started over.",
+			Help:   "Times that waiters started over because notices may have been lost.",
 			Use:    "'start' and 'connection' follow first waiters and restarts. 'overflow' means that this node fetched notices too slowly, and 'backlog' that one stream could not keep up.",
 			Target: telemetry.CountersOf(func(s watchStatus) []float64 { return floats(s.Gaps[:]) }),
 		},

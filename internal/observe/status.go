@@ -18,6 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/telemetry"
+	"github.com/estorajed/estorajed/internal/usage"
 	"github.com/estorajed/estorajed/internal/watch"
 )
 
@@ -40,6 +41,8 @@ type Status struct {
 	TokensRefused func() (refused bool) // whether a change of the node's token file has had no effect
 	EndingTokens  func() []*token.Token // see token.Tokens.Ending
 	PolicySerial  func() uint64
+	Faults        func() []health.Fault
+	Usage         func() map[string]usage.Total
 }
 
 // A row names the status that it reads by its type. These are the statuses that have no type of their own.
@@ -100,6 +103,16 @@ func (o *Observer) RegisterStatus(parts Status) {
 			s.Report(policySerial(parts.PolicySerial()))
 			for _, t := range parts.EndingTokens() {
 				s.Report(tokenExpiry(t.Expires), t.Name)
+			}
+		}
+		if parts.Faults != nil {
+			for _, f := range parts.Faults() {
+				s.Report(f, f.Node, string(f.Cause), health.And(f.Peers))
+			}
+		}
+		if parts.Usage != nil {
+			for name, total := range parts.Usage() {
+				s.Report(total, name)
 			}
 		}
 		if parts.CertExpiry != nil {

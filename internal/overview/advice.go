@@ -38,6 +38,7 @@ func advise(o *Cluster, s Sources) (advice []apitypes.Advice, severity string) {
 		a.add("", "Wait for %s, or give it what it waits for. The web UI of a node that serves shows the cluster's state.", o.Node)
 		return a.list, apitypes.SeverityOutage
 	}
+	a.onFaults()
 	a.onLosses()
 	a.onUnfitNodes()
 	a.onLargestPrefix()
@@ -71,6 +72,24 @@ func (a *adviser) addChange(words []string, format string, args ...any) {
 	a.add(command(words...), "%s On the machine of %s:", fmt.Sprintf(format, args...), a.Node)
 }
 
+// NextSteps returns what to do about half-broken nodes, as the page has it among its advice.
+func (o *Cluster) NextSteps() []apitypes.Advice {
+	a := &adviser{Cluster: o}
+	a.onFaults()
+	return a.list
+}
+
+func (a *adviser) onFaults() {
+	for _, f := range a.Faults {
+		a.add("", "%s", f.Step)
+	}
+	for _, m := range a.Members {
+		if m.FallsBehind && !a.isBlamed(m) {
+			a.add("", "Give %s a faster link or disk, or write less. Until it has caught up, stop no other node.", m.Name)
+		}
+	}
+}
+
 func (a *adviser) onUnfitNodes() {
 	for _, m := range a.Members {
 		switch {
@@ -85,8 +104,6 @@ func (a *adviser) onUnfitNodes() {
 			a.add("", "Free disk space on %s: delete large values or other files, or grow the disk. Writes resume by themselves.", m.Name)
 		case m.State == health.ReadOnly || m.State == health.Serving && !m.Ready:
 			a.add(healthCommand(m), "Check the disk of %s. This command says what the node needs.", m.Name)
-		case m.FallsBehind:
-			a.add("", "Give %s a faster link or disk, or write less. Until it has caught up, stop no other node.", m.Name)
 		}
 	}
 }
@@ -102,7 +119,11 @@ func (a *adviser) onMissingCopies() {
 	if r := a.Rebalance; r != nil && r.Hold != "" {
 		a.addChange([]string{"resume"}, "Moves are %s, so no partition gets a new owner. Let them go on.", r.Hold)
 	}
-	if len(a.list) == 0 && a.Degraded > 0 && a.Unavailable+a.ReadOnly == 0 {
+	switch r := a.Rebalance; {
+	case len(a.list) > 0 || a.Degraded == 0 || a.Unavailable+a.ReadOnly > 0: // a repair that stalls is a fault, and has its advice
+	case r != nil && r.WaitReason != "" && len(a.Moves) == 0:
+		a.add("", "The missing copies are not being made: %s.", r.WaitReason)
+	default:
 		a.add("", "There is nothing to do but wait: the nodes restore the missing copies by themselves.")
 	}
 }

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/health"
@@ -17,6 +18,7 @@ func (o *Cluster) headline() string {
 	nodes := map[string][]string{}
 	for _, m := range o.Members {
 		switch {
+		case m.runs:
 		case m.State == health.Down:
 			nodes["down"] = append(nodes["down"], m.Name)
 		case m.Full:
@@ -26,14 +28,19 @@ func (o *Cluster) headline() string {
 		}
 	}
 	var b strings.Builder
+	b.WriteString(o.causes())
 	for _, state := range []string{"down", "out of disk space", "not ready"} {
-		switch names, last := nodes[state], len(nodes[state])-1; {
+		names, doubt := nodes[state], ""
+		if state == "down" && len(names) == len(o.Members)-1 { // a node that hears nobody cannot tell
+			doubt = ", or " + o.Node + " is cut off"
+		}
+		switch {
 		case len(names) > namedNodesMax:
-			fmt.Fprintf(&b, "%d of %d nodes are %s. ", len(names), len(o.Members), state)
+			fmt.Fprintf(&b, "%d of %d nodes are %s%s. ", len(names), len(o.Members), state, doubt)
 		case len(names) > 1:
-			fmt.Fprintf(&b, "%s and %s are %s. ", strings.Join(names[:last], ", "), names[last], state)
+			fmt.Fprintf(&b, "%s are %s%s. ", health.And(names), state, doubt)
 		case len(names) == 1:
-			fmt.Fprintf(&b, "%s is %s. ", names[0], state)
+			fmt.Fprintf(&b, "%s is %s%s. ", names[0], state, doubt)
 		}
 	}
 	switch {
@@ -51,4 +58,30 @@ func (o *Cluster) headline() string {
 		b.WriteString("All keys are served.")
 	}
 	return b.String()
+}
+
+// causes returns a sentence for each of the first half-broken nodes, each followed by a space.
+func (o *Cluster) causes() string {
+	var sentences []string
+	for _, f := range o.Faults {
+		text := f.Text
+		if rest, found := strings.CutPrefix(text, "large packets "); found { // all others begin with a node's name
+			text = "Large packets " + rest
+		}
+		sentences = append(sentences, text+". ")
+	}
+	for _, m := range o.Members {
+		if m.FallsBehind && !o.isBlamed(m) {
+			sentences = append(sentences, fmt.Sprintf("%s takes writes more slowly than they come, and lacks %d keys so far. ", m.Name, m.Missed))
+		}
+	}
+	if more := len(sentences) - namedNodesMax; more > 1 {
+		sentences = append(sentences[:namedNodesMax], fmt.Sprintf("There are %d more faults. ", more))
+	}
+	return strings.Join(sentences, "")
+}
+
+// isBlamed reports whether a fault explains why a node falls behind.
+func (o *Cluster) isBlamed(m Member) bool {
+	return slices.ContainsFunc(o.Faults, func(f health.Fault) bool { return f.Node == m.Name || f.Cuts(m.Name) })
 }

@@ -29,7 +29,7 @@ func (a *adviser) onLosses() {
 		switch {
 		case m.State != health.Down && !m.Drained:
 			staying++
-		case m.State != health.Down:
+		case m.State != health.Down || m.runs:
 		case !m.Leaving || a.Unavailable > 0 || !hasMajority: // a removal needs the node only if others cannot replace it
 			down, names = append(down, m), append(names, m.Name)
 		}
@@ -80,7 +80,7 @@ func (a *adviser) etcdHasMajority() bool {
 
 // votes reports whether m is a voter that runs.
 func (a *adviser) votes(m Member) bool {
-	return m.State != health.Down && !a.hasNoEtcd(m) && slices.ContainsFunc(a.Etcd.Voters, func(v health.Voter) bool { return v.Name == m.Name && !v.Former })
+	return (m.State != health.Down || m.runs) && !a.hasNoEtcd(m) && slices.ContainsFunc(a.Etcd.Voters, func(v health.Voter) bool { return v.Name == m.Name && !v.Former })
 }
 
 // hasNoEtcd reports whether m's etcd stays down. Missing files are no fault while etcd has a leader, which replaces them.

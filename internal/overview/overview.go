@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/health"
 )
 
 // A Cluster is a cluster as one node sees it, together with what each of the other nodes says about itself. Its JSON is
@@ -32,9 +33,14 @@ type Cluster struct {
 type Member struct {
 	apitypes.Member
 	Rate        float64 `json:"requests_per_second"`
+	ErrorRate   float64 `json:"errors_per_second"`
+	P99         float64 `json:"p99_seconds,omitempty"`  // 0 without requests
 	Missed      int     `json:"missed_keys"`            // keys whose writes this node missed; the highest count that a peer reports
 	FallsBehind bool    `json:"falls_behind,omitempty"` // that count grows although the node is up
 	CatchingUp  bool    `json:"catching_up"`
+
+	runs     bool // the asked node does not reach it, but knows that a link is to blame
+	isFaulty bool // a fault lies with this node; a single link has two suspects
 }
 
 // Merge adds the other nodes' statuses to a node's own. statuses has one element for each of own.Members. It is zero
@@ -57,6 +63,9 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 	haveConnectedDecider := false
 	for _, status := range statuses {
 		o.mergeAccess(status)
+		if o.Faults == nil && status.Faults != nil { // an older release has been asked
+			o.Faults, o.Survives = status.Faults, min(o.Survives, status.Survives)
+		}
 		o.etcdFailures[status.Node], o.hasLeader = status.Etcd.Failure, o.hasLeader || status.Etcd.HasLeader
 		if status.Policy != 0 && (status.Own.Rules != "" || cmp.Or(status.Own.Tokens, apitypes.NoTokens) != apitypes.NoTokens) {
 			o.withOwn = append(o.withOwn, status.Node)
@@ -91,6 +100,10 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 			}
 		}
 	}
+	for i, m := range o.Members {
+		o.Members[i].runs = m.State == health.Down && slices.ContainsFunc(o.Faults, func(f health.Fault) bool { return f.Cuts(m.Name) })
+		o.Members[i].isFaulty = slices.ContainsFunc(o.Faults, func(f health.Fault) bool { return f.Node == m.Name && len(f.Peers) != 1 })
+	}
 	return o
 }
 
@@ -112,21 +125,9 @@ func (o *Cluster) mergeAccess(s apitypes.Status) {
 func (r *Member) addSelfReport(status apitypes.Status) {
 	for _, self := range status.Members {
 		if self.Name == r.Name && status.Node == r.Name {
-			r.Storage, r.Expected, r.Requests = self.Storage, self.Expected, self.Requests
+			r.Storage, r.Expected, r.Requests, r.Traffic = self.Storage, self.Expected, self.Requests, self.Traffic
 			r.Full = r.Full || self.Full // heartbeats do not tell of a disk that refuses only long values
 			r.CatchingUp = status.Repair != nil && status.Repair.CatchingUp
-		}
-	}
-}
-
-// ComputeRates computes each node's requests per second since the earlier overview.
-func (o *Cluster) ComputeRates(prev *Cluster) {
-	for i := range o.Members {
-		m := &o.Members[i]
-		for _, old := range prev.Members {
-			if old.Name == m.Name && old.Start == m.Start && old.Requests <= m.Requests {
-				m.Rate = float64(m.Requests-old.Requests) / o.fetchedAt.Sub(prev.fetchedAt).Seconds()
-			}
 		}
 	}
 }

@@ -156,3 +156,33 @@ func TestGrowingBacklogIsNamed(t *testing.T) {
 		t.Errorf("got %v, %s", advice, severity)
 	}
 }
+
+func TestErrorsAndP99AreThoseSinceTheEarlierSample(t *testing.T) {
+	sample := func(at float64, errors, quick, slow uint64) *Cluster {
+		traffic := &apitypes.Traffic{At: at, Requests: quick + slow, Errors: errors, Latency: []apitypes.Bucket{{Seconds: 1, Count: quick}, {Seconds: 2, Count: quick + slow}}}
+		m := apitypes.Member{Node: apitypes.Node{Name: "n"}, Requests: quick + slow, Traffic: traffic}
+		return Merge(apitypes.Status{Node: "n", Members: []apitypes.Member{m}}, make([]apitypes.Status, 1), time.Time{})
+	}
+	o := sample(12, 13, 1098, 502)
+	o.ComputeRates(sample(10, 7, 1000, 500))
+	if m := o.Members[0]; m.Rate != 50 || m.ErrorRate != 3 || m.P99 != 1.5 {
+		t.Errorf("%v requests and %v errors a second, and a p99 of %v; want 50, 3 and 1.5", m.Rate, m.ErrorRate, m.P99)
+	}
+}
+
+func TestWaitIsSaidOnlyWhileRepairAdvances(t *testing.T) {
+	for want, change := range map[string]func(*apitypes.Status){
+		"There is nothing to do but wait": func(*apitypes.Status) {},
+		"Read the log": func(s *apitypes.Status) {
+			s.Faults = []health.Fault{{Cause: health.RepairStalled, Step: "Read the log."}}
+		},
+		"The missing copies are not being made: n2 is behind": func(s *apitypes.Status) { s.Rebalance = &apitypes.Rebalance{WaitReason: "n2 is behind"} },
+	} {
+		s := healthy(3)
+		s.Own.Degraded = 1
+		change(&s.Own)
+		if advice := ForPage(s).Advice; len(advice) != 1 || !strings.HasPrefix(advice[0].Text, want) {
+			t.Errorf("%v, want only %q", advice, want)
+		}
+	}
+}

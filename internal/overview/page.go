@@ -25,6 +25,7 @@ type Sources struct {
 	Own       apitypes.Status
 	Reports   map[ring.NodeID]Report // including the node itself; a node that gave none is absent
 	Ring      []apitypes.RingSpan
+	Links     []health.LinkState
 	AdminPort int      // of this node; 0 if it has none
 	Forgotten []string // the forgotten nodes, if the members are too few to hold their copies
 	Now       time.Time
@@ -49,7 +50,7 @@ func ForPage(s Sources) *apitypes.Overview {
 		}
 	}
 	o := Merge(s.Own, statuses, s.Now)
-	page := &apitypes.Overview{Status: o.Status, Headline: o.headline(), Summary: o.Summary(), EtcdSummary: o.EtcdSummary(), RingSummary: o.RingSummary(), Ring: s.Ring}
+	page := &apitypes.Overview{Status: o.Status, Headline: o.headline(), Summary: o.Summary(), EtcdSummary: o.EtcdSummary(), RingSummary: o.RingSummary(), Ring: s.Ring, Links: s.Links}
 	for _, m := range o.Members {
 		member := apitypes.OverviewMember{Member: m.Member, Missed: m.Missed, CatchingUp: m.CatchingUp, StateText: m.StateText(), VersionText: m.VersionText()}
 		if r, ok := reports[m.Name]; ok {

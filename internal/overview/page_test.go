@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -72,9 +73,10 @@ func TestHeadlineBeginsWithWhatMatters(t *testing.T) {
 		"All keys are served.":                                                       {"rrr", apitypes.Status{}},
 		"All keys are served, but some lack a copy.":                                 {"rrr", apitypes.Status{Degraded: 2}},
 		"c is down. All keys are served.":                                            {"rrd", apitypes.Status{Degraded: 8}},
-		"b and c are down. No keys are served.":                                      {"rdd", apitypes.Status{Unavailable: 8}},
+		"b and c are down, or a is cut off. No keys are served.":                     {"rdd", apitypes.Status{Unavailable: 8}},
 		"b is down. a is not ready. Some keys are not served.":                       {"sdrr", apitypes.Status{Unavailable: 4}},
-		"4 of 5 nodes are down. No keys are served.":                                 {"rdddd", apitypes.Status{Unavailable: 8}},
+		"4 of 5 nodes are down, or a is cut off. No keys are served.":                {"rdddd", apitypes.Status{Unavailable: 8}},
+		"a cannot reach c. All keys are served.":                                     {"rrd", apitypes.Status{Degraded: 8, Faults: []health.Fault{{Node: "a", Peers: []string{"c"}, Text: "a cannot reach c"}}}},
 		"Some keys are damaged.":                                                     {"r", apitypes.Status{Damaged: 1}},
 		"a does not serve yet.":                                                      {"sdd", apitypes.Status{Waiting: "for b"}},
 		"a is out of disk space. Some or all writes fail, but all keys can be read.": {"f", apitypes.Status{ReadOnly: 8}},
@@ -86,9 +88,9 @@ func TestHeadlineBeginsWithWhatMatters(t *testing.T) {
 			if m.Name = "abcde"[i : i+1]; state == 'd' {
 				m.State = health.Down
 			}
-			o.Members = append(o.Members, Member{Member: m})
+			o.Status.Members = append(o.Status.Members, m)
 		}
-		if got := o.headline(); got != want {
+		if got := Merge(o.Status, make([]apitypes.Status, len(tc.nodes)), time.Time{}).headline(); got != want {
 			t.Errorf("%s: %q, want %q", tc.nodes, got, want)
 		}
 	}

@@ -3,13 +3,14 @@ package overview
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/health"
 )
 
-// Summary returns the verdict, followed by all else that needs attention.
+// Summary returns the half-broken nodes and the verdict, followed by all else that needs attention.
 func (o *Cluster) Summary() []string {
 	ready := 0
 	for _, m := range o.Members {
@@ -17,7 +18,7 @@ func (o *Cluster) Summary() []string {
 			ready++
 		}
 	}
-	lines := []string{fmt.Sprintf("%d of %d nodes serve. %s.", ready, len(o.Members), cmp.Or(o.Verdict, o.olderVerdict()))}
+	lines := []string{o.causes() + fmt.Sprintf("%d of %d nodes serve. %s.", ready, len(o.Members), cmp.Or(o.Verdict, o.olderVerdict()))}
 	if o.Verdict != "" && o.Waiting == "" {
 		if margin := o.margin(); margin != "" {
 			lines = append(lines, margin)
@@ -35,9 +36,6 @@ func (o *Cluster) Summary() []string {
 	}
 	lines = append(lines, o.fullDisks()...)
 	for _, m := range o.Members {
-		if m.FallsBehind {
-			lines = append(lines, fmt.Sprintf("%s takes writes more slowly than they come, and lacks %d keys so far: check its link and its disk.", m.Name, m.Missed))
-		}
 		if m.GaveBack {
 			lines = append(lines, fmt.Sprintf("%s gives its partitions back, because its disk is full: give it a larger disk or a lower -weight, and restart it.", m.Name))
 		}
@@ -87,13 +85,14 @@ func (o *Cluster) margin() string {
 	switch {
 	case o.Unavailable+o.ReadOnly+o.Damaged > 0:
 		return ""
+	case slices.ContainsFunc(o.Members, func(m Member) bool { return m.FallsBehind }) && o.Survives < 2:
 	case o.Survives == 1:
 		return "The cluster survives the failure of 1 more node."
 	case o.Survives > 1:
 		return fmt.Sprintf("The cluster survives the failure of %d more nodes.", o.Survives)
 	case o.Degraded == 0 && o.Replicas < 3:
 		return "The cluster survives no failure of a node: that takes three copies of each key."
-	case o.Degraded == 0 && len(o.Etcd.Voters) > 0 && len(o.Etcd.Voters) < 3:
+	case o.Degraded == 0 && len(o.Etcd.Voters) > 0 && len(o.Etcd.Voters) < 3 && len(o.Faults) == 0:
 		return "The cluster survives no failure of a node yet: etcd is still adding its voters."
 	}
 	return "The cluster may not survive one more failure."
@@ -103,11 +102,14 @@ func (o *Cluster) margin() string {
 func (r *Member) StateText() string {
 	switch {
 	case r.State == health.Down:
-		return fmt.Sprintf("down for %v", time.Duration(r.DownSeconds*float64(time.Second)).Round(time.Second)) + r.drainSuffix()
+		state := map[bool]string{false: "down", true: "unreachable"}[r.runs]
+		return fmt.Sprintf("%s for %v", state, time.Duration(r.DownSeconds*float64(time.Second)).Round(time.Second)) + r.drainSuffix()
 	case !r.Ready:
 		return cmp.Or(string(r.State), "not ready") + ", not ready"
 	case r.Full:
 		return string(r.State) + ", disk full" + r.drainSuffix()
+	case r.isFaulty:
+		return string(r.State) + ", half broken" + r.drainSuffix()
 	}
 	return string(r.State) + r.drainSuffix()
 }

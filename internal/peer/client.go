@@ -10,6 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // do runs one operation on the peer. It may return a *DownError, register.ErrOverload, a context error, or an error
@@ -23,7 +25,11 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 		return nil, false, st.downError(p.name())
 	}
 	e.Traceparent, e.Tracestate = p.peers.inject(ctx)
-	return st.session.do(ctx, e).unpack()
+	result := st.session.do(ctx, e)
+	for _, s := range result.answer.GetSteps() {
+		timing.Add(ctx, timing.Step(s.GetStep()), time.Duration(s.GetTook()), convertAll[ring.NodeID](s.GetNodes())...)
+	}
+	return result.unpack()
 }
 
 // unpack returns the fields of r. If the answer carries an error from the peer, unpack decodes that error.

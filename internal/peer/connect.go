@@ -18,15 +18,15 @@ import (
 )
 
 // connect dials the peer and completes the handshake. The resulting link is called a session. connect fails if it takes
-// longer than the timeout.
-func (p *Peer) connect(ctx context.Context, timeout time.Duration) (_ *session, err error) {
+// longer than the timeout. dial makes the connection for requests and heartbeats.
+func (p *Peer) connect(ctx context.Context, timeout time.Duration, dial dialFunc) (_ *session, err error) {
 	address, known := p.peers.config.Address(p.node)
 	if !known {
 		return nil, errNotMember
 	}
 	s := &session{peer: p, began: time.Now(), outbox: newOutbox(), done: make(chan struct{}), transfersDone: make(chan struct{}, 1), calls: map[uint64]*call{}}
 	s.uploadWindow = make(chan struct{}, wideWindow/pieceBytes)
-	if s.conn, err = p.peers.newClient(address, wideWindow, p.peers.dial); err != nil {
+	if s.conn, err = p.peers.newClient(address, wideWindow, dial); err != nil {
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
@@ -123,12 +123,20 @@ func (p *Peer) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	p.peers.sessions.Go(func() { p.probeLoop(ctx) })
-	backoff, timeout := connectBackoffMin, connectTimeoutMin
+	if p.peers.config.Inspect != nil {
+		p.peers.sessions.Go(func() { p.inspectLoop(ctx) })
+	}
+	backoff, timeout, fellSilent := connectBackoffMin, connectTimeoutMin, false
 	for ctx.Err() == nil {
 		if _, known := p.peers.config.Address(p.node); !known {
 			return
 		}
-		s, err := p.connect(ctx, timeout)
+		// If a silent peer answers the next call, the old connection may have lost a large packet. So would each new one.
+		dial := p.peers.dial
+		if fellSilent || p.lossy.Load() {
+			dial = p.peers.dialSmall
+		}
+		s, err := p.connect(ctx, timeout, dial)
 		if err == nil {
 			p.setSession(s)
 			if s.serve() > connectBackoffMax {
@@ -139,6 +147,7 @@ func (p *Peer) run(ctx context.Context) {
 			p.recordConnectError(err)
 			timeout = min(2*timeout, connectTimeoutMax)
 		}
+		fellSilent = err == nil && s.endState.reason == DownSilent
 		_ = sleep.For(ctx, backoff)
 		backoff = min(2*backoff, connectBackoffMax)
 	}

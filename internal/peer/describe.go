@@ -10,11 +10,11 @@ import (
 
 // Describe returns what the peer's Config.Describe returns. If the peer's release lacks this request, Describe sends
 // nothing and returns errors.ErrUnsupported.
-func (p *Peer) Describe(ctx context.Context) ([]byte, error) {
+func (p *Peer) Describe(ctx context.Context, topic string) ([]byte, error) {
 	if s := p.link.Load().session; s != nil && !s.handshake.GetStatus() {
 		return nil, errors.ErrUnsupported
 	}
-	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_STATUS})
+	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_STATUS, Topic: topic})
 	return answer.GetStatus(), err
 }
 
@@ -26,7 +26,7 @@ func (op *inboundOperation) describe() (*wire.Envelope, error) {
 	if describe == nil {
 		return nil, errors.New("this node does not describe itself")
 	}
-	description, err := describe()
+	description, err := describe(op.envelope.GetTopic())
 	if len(description) > descriptionMax {
 		return nil, fmt.Errorf("this node's status has %d bytes; at most %d can be sent", len(description), descriptionMax)
 	}

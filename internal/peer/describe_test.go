@@ -10,7 +10,7 @@ import (
 func TestDescribeIsNotSentToAnEarlierRelease(t *testing.T) {
 	p := &Peer{}
 	p.link.Store(&linkState{session: &session{handshake: &wire.Hello{Lineage: true, Scan: true}}})
-	if _, err := p.Describe(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
+	if _, err := p.Describe(t.Context(), ""); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("got %v", err)
 	}
 }

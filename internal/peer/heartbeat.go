@@ -117,6 +117,10 @@ func (s *session) recordPeerState(state *wire.State) {
 		Full: state.GetFull(), Incomplete: ring.Partitions(state.GetIncomplete()), Damaged: ring.Partitions(state.GetDamaged()),
 		Unreachable: convertAll[ring.NodeID](state.GetUnreachable()), Behind: convertAll[ring.NodeID](state.GetBehind()),
 		Lossy: convertAll[ring.NodeID](state.GetLossy()), Remoteness: time.Duration(state.GetRemoteness()), SlowSync: time.Duration(state.GetSlowSync()),
+		SyncTime: time.Duration(state.GetSyncTime()), Pause: time.Duration(state.GetPause()), RepairIdle: time.Duration(state.GetRepairIdle()),
+	}
+	for _, p := range state.GetPaths() {
+		reported.Paths = append(reported.Paths, health.Path{Node: ring.NodeID(p.GetNode()), RTT: time.Duration(p.GetRoundTrip()), Obstacle: health.Cause(p.GetObstacle())})
 	}
 	self := s.peer.peers.config.Node
 	if prev := s.reported.Swap(reported); prev != nil && slices.Contains(prev.Lossy, self) != slices.Contains(reported.Lossy, self) {
@@ -146,8 +150,13 @@ func (p *Peers) state() *wire.State {
 			agreed = now.UnixMicro()
 		}
 	}
+	var paths []*wire.Path
+	for _, path := range s.Paths {
+		paths = append(paths, &wire.Path{Node: uint32(path.Node), RoundTrip: int64(path.RTT), Obstacle: string(path.Obstacle)})
+	}
 	lossy := p.reviewLinks()
 	return &wire.State{
+		Paths: paths, SyncTime: int64(s.SyncTime), Pause: int64(s.Pause), RepairIdle: int64(s.RepairIdle),
 		Lossy: lossy, Remoteness: p.remoteness.Load(), SlowSync: int64(s.SlowSync),
 		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: string(s.State), Mark: p.lsn(), Wall: wall,
 		Stored: uint64(s.Stored), Bound: uint64(s.Bound), Agreed: agreed, Policy: s.Policy, SavedPolicy: s.SavedPolicy,
@@ -171,6 +180,7 @@ func (s *server) Pulse(stream grpc.BidiStreamingServer[wire.Beat, wire.Beat]) er
 		if err != nil {
 			return nil
 		}
+		s.peers.noteCall(ring.NodeID(callerHello(stream.Context()).GetNode()))
 		if err := stream.Send(&wire.Beat{Number: beat.GetNumber(), State: s.peers.state(), Start: s.peers.config.Start}); err != nil {
 			return err
 		}

@@ -10,13 +10,16 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/socket"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
-// A narrowPath loses large writes while it is set. Like TCP, a connection then delivers nothing more.
+// A narrowPath loses large packets while it is set. Like TCP, a connection then delivers nothing more.
 type narrowPath struct {
 	set   atomic.Bool
 	stuck atomic.Int32 // connections
@@ -27,18 +30,25 @@ func (p *narrowPath) dial(ctx context.Context, address string) (net.Conn, error)
 	if err != nil {
 		return nil, err
 	}
-	return &narrowConn{Conn: c, path: p, closed: make(chan struct{})}, nil
+	narrow := &narrowConn{Conn: c, path: p, closed: make(chan struct{})}
+	raw, err := c.(interface{ NetConn() net.Conn }).NetConn().(*net.TCPConn).SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	_ = raw.Control(func(fd uintptr) { narrow.segment, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG) })
+	return narrow, err
 }
 
 type narrowConn struct {
 	net.Conn
-	path   *narrowPath
-	closed chan struct{}
-	once   sync.Once
+	path    *narrowPath
+	segment int // the kernel cuts writes into packets of this size
+	closed  chan struct{}
+	once    sync.Once
 }
 
 func (c *narrowConn) Write(b []byte) (int, error) {
-	if c.path.set.Load() && len(b) > 4000 {
+	if c.path.set.Load() && min(len(b), c.segment) > 4000 {
 		c.path.stuck.Add(1)
 		<-c.closed
 	}
@@ -87,6 +97,34 @@ func TestBothEndsNoticeThatLargePacketsAreLost(t *testing.T) {
 	path.set.Store(false)
 	poll.UntilTrue(t, testTimeout, "the path has healed", func() bool { return !there.Link().Lossy && !back.Link().Lossy })
 	poll.Until(t, testTimeout, upload)
+}
+
+func TestRequestsPassAPathThatLosesLargePackets(t *testing.T) {
+	t.Parallel()
+	path, server, peer, _ := startNarrowPair(t)
+	server.local.ask = func(context.Context, key.Key, register.Message) (register.Answer, error) {
+		return register.Answer{Reply: register.Accepted}, nil
+	}
+	ask := func() error {
+		value := register.Value{Length: 8000, Inline: make([]byte, 8000)}
+		_, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Record: fullRecord(value)})
+		return err
+	}
+	barrier(t, peer)
+	path.set.Store(true)
+	if err := ask(); err == nil {
+		t.Fatal("the first request has passed")
+	}
+	waitUp(t, peer)
+	if err := ask(); err != nil {
+		t.Errorf("in the next session: %v", err)
+	}
+	poll.UntilTrue(t, testTimeout, "the path is still reported", func() bool { return peer.Link().Lossy })
+	waitUp(t, peer).link.Load().session.end(DownBroken, errRestarted)
+	waitUp(t, peer)
+	if err := ask(); err != nil {
+		t.Errorf("after a session that broke for another reason: %v", err)
+	}
 }
 
 // An upload begins on a connection that is stuck, and then breaks. gRPC would repeat its first pieces on the next one.

@@ -9,6 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // An inboundOperation holds the state of one operation that another node has requested on its request stream.
@@ -57,6 +58,11 @@ func (op *inboundOperation) tryInline() bool {
 // run carries out the operation and queues the answer in the stream's outbox.
 func (op *inboundOperation) run() {
 	defer op.operations.Done()
+	var steps *timing.Steps
+	if kind := op.envelope.GetKind(); kind == wire.Kind_CARRY || kind == wire.Kind_GET {
+		steps = new(timing.Steps)
+		op.ctx = context.WithValue(op.ctx, timing.Key{}, steps)
+	}
 	answer, err := op.do()
 	cancelled := errors.Is(op.ctx.Err(), context.Canceled)
 	op.cancel()
@@ -72,6 +78,11 @@ func (op *inboundOperation) run() {
 	}
 	if err != nil {
 		answer = &wire.Envelope{Fault: encodeFault(err)}
+	}
+	if steps != nil {
+		for _, e := range steps.Entries() {
+			answer.Steps = append(answer.Steps, &wire.Step{Step: uint32(e.Step), Took: int64(e.Took), Nodes: convertAll[uint32](e.Nodes)})
+		}
 	}
 	op.answer(answer)
 }

@@ -25,6 +25,13 @@ func init() {
 // noCredentials turns gRPC's own TLS off. If nodes use TLS, Config.Dial and Serve's listener provide it.
 func noCredentials() credentials.TransportCredentials { return insecure.NewCredentials() }
 
+type dialFunc = func(ctx context.Context, address string) (net.Conn, error)
+
+// dialSmall dials a connection that passes a path with a wrong MTU.
+func (p *Peers) dialSmall(ctx context.Context, address string) (net.Conn, error) {
+	return p.dial(socket.WithSmallSegments(ctx), address)
+}
+
 func (p *Peers) dial(ctx context.Context, address string) (net.Conn, error) {
 	dial := p.config.Dial
 	if dial == nil {

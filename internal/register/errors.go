@@ -29,6 +29,8 @@ var (
 	ErrNoBytes = errors.New("the replica does not have the value's bytes")
 	// ErrUnreachable: the node cannot be reached now; nothing was started there.
 	ErrUnreachable = errors.New("the node cannot be reached")
+	// ErrInterrupted: a value stopped arriving from another node, and no other replica could continue.
+	ErrInterrupted = errors.New("no replica could send the value")
 	// ErrStopped: the node is shutting down; nothing was started.
 	ErrStopped = errors.New("the node is shutting down")
 )

@@ -64,6 +64,8 @@ type Events struct {
 	HintsReplayed func(d ReplayResult)
 	// Key is called when the repair of a key ends, with the number of value bytes transferred.
 	Key func(ctx context.Context, k key.Key, cause Cause, result Result, bytes int64, err error)
+	// Paced is called while a value for this node waits for the operator's rate limit.
+	Paced func()
 	// Round is called when this node has compared its copies with those of another node.
 	Round func(ctx context.Context, r Round)
 	// Listed is called when another node has sent a listing of its keys, with the number of entries in that listing.

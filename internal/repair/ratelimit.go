@@ -100,6 +100,9 @@ func (r *Repairer) acquireTokens(ctx context.Context, a amount) bool {
 			r.refund(paid)
 			return false
 		}
+		if wait > 0 && paid > 0 && !a.push && r.config.Events.Paced != nil {
+			r.config.Events.Paced()
+		}
 	}
 	return ctx.Err() == nil
 }

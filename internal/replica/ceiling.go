@@ -10,6 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/store/hang"
+	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // The ceiling is a time that is kept on disk. This node promises and generates only ballots below the ceiling. A
@@ -119,6 +120,7 @@ func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stam
 	covered := r.acceptor.Covers(s.Time)
 	r.mu.Unlock()
 	if !covered {
+		defer timing.Begin(ctx).End(timing.Ballot, s.Node)
 		if err := r.raiseCeiling(ctx, s.Time, true); err != nil {
 			return register.Stamp{}, err
 		}

@@ -61,6 +61,40 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return nil, err
 }
 
+// ErrLargePacketsLost means that a node answers small packets, but not the first large ones, which are the handshake's.
+var ErrLargePacketsLost = errors.New("it answers, but the TLS handshake gets no answer")
+
+const inspectTimeout = 2 * time.Second
+
+// Inspect returns why a new connection to a node fails, or nil.
+func (n *Network) Inspect(ctx context.Context, address string) error {
+	dialCtx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	c, err := n.Dial(dialCtx, address)
+	switch {
+	case err == nil:
+		c.Close()
+	case dialCtx.Err() != nil && hangsUp(ctx, address):
+		return ErrLargePacketsLost
+	}
+	return err
+}
+
+// hangsUp reports whether a server closes a connection on which nothing is sent. The kernel of a frozen one does not.
+func hangsUp(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout/2)
+	defer cancel()
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	_ = c.(*net.TCPConn).CloseWrite() // the read reports a broken connection
+	_, err = c.Read(make([]byte, 1))
+	return err == io.EOF
+}
+
 // ErrSpeaksTLS explains why a node without TLS gets no answer from another.
 var ErrSpeaksTLS = errors.New("it speaks TLS, and this node plain text: write https:// in -initialCluster, and give this node -certs")
 

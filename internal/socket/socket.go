@@ -14,13 +14,33 @@ package socket
 import (
 	"context"
 	"net"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
+// smallSegmentBytes fits the least MTU of IPv6, and those of common tunnels. RFC 4821 also falls back to it.
+const smallSegmentBytes = 1024
+
+type smallSegmentsKey struct{}
+
+// WithSmallSegments makes Dial limit the size of the connection's packets, in both directions. They then pass a path
+// that loses large ones.
+func WithSmallSegments(ctx context.Context) context.Context {
+	return context.WithValue(ctx, smallSegmentsKey{}, true)
+}
+
 // Dial opens a TCP connection.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
-	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	var dialer net.Dialer
+	if ctx.Value(smallSegmentsKey{}) != nil {
+		dialer.Control = func(_, _ string, raw syscall.RawConn) error { // without the limit, the connection still works
+			return raw.Control(func(fd uintptr) {
+				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, smallSegmentBytes)
+			})
+		}
+	}
+	c, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ type journalSink struct {
 }
 
 // newJournalLogger makes the logger for a process whose standard error stream goes to systemd's journal.
-func newJournalLogger(options *hclog.LoggerOptions, send JournalSender, w *logWriter) hclog.Logger {
+func newJournalLogger(options *hclog.LoggerOptions, send JournalSender, w *logWriter) hclog.InterceptLogger {
 	options.Output = countingWriter{w}
 	logger := hclog.NewInterceptLogger(options)
 	sink := &journalSink{level: logger.GetLevel, send: send, writer: w}

@@ -24,6 +24,7 @@ type LogConfig struct {
 	// Journal sends structured entries to systemd's journal. It is used only if Format is text and Output goes to the
 	// journal. If Journal is nil, text for the journal is written to Output, with a priority prefix on each line.
 	Journal JournalSender
+	Sink    hclog.SinkAdapter // also gets each message, whatever its level; may be nil
 }
 
 // NewLogger makes the logger of a node. Messages are counted by level. If the output is systemd's journal, text
@@ -50,9 +51,12 @@ func NewLogger(cfg LogConfig, m *Metrics) (hclog.Logger, error) {
 		DisableTime: w.isJournal,
 		TimeFn:      func() time.Time { return time.Now().UTC() },
 	}
-	logger := hclog.New(options)
+	logger := hclog.NewInterceptLogger(options)
 	if w.isJournal && cfg.Journal != nil {
 		logger = newJournalLogger(options, cfg.Journal, w)
+	}
+	if cfg.Sink != nil {
+		logger.RegisterSink(cfg.Sink)
 	}
 	w.guard.onDropped = func(messages int) {
 		logger.Warn("the log output was blocked for a while, so messages were dropped", "messages", messages)

@@ -7,7 +7,7 @@ func (m *Metrics) table() []Metric {
 	return []Metric{
 		{
 			Name: "telemetry_spans_total", Unit: "spans", Labels: []Label{SpanResults}, Target: &m.Spans,
-			Help: "Spans, by result. Each span counts once as 'ended', and once more as 'exported', 'failed' (export error, or rejected by the collector) or 'dropped' (queue full).",
+			Help: "Spans. Each counts as 'ended', and again as 'exported', 'failed' or 'dropped' (queue full).",
 			Use:  "If the count of failed or dropped spans grows, the collector is unreachable or too slow. Requests are not affected.",
 		},
 		{
@@ -29,7 +29,7 @@ func (m *Metrics) table() []Metric {
 		},
 		{
 			Name: "telemetry_last_export_success_timestamp_seconds", Unit: "seconds",
-			Help:   "When spans were last exported, in seconds since 1970; 0 before the first successful export.",
+			Help:   "Unix time of the last successful export of spans; 0 if none.",
 			Use:    "If it stops advancing while telemetry_spans_total grows, traces are being lost.",
 			Target: GaugeOf(func(s *Tracer) float64 { return s.queue.lastSuccess() }),
 		},

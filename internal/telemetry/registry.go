@@ -108,9 +108,13 @@ func (m *Metrics) Gather() ([]*dto.MetricFamily, error) {
 
 // Handler answers scrapes in the form that the scraper asks for: text, OpenMetrics (with exemplars) or protobuf (with
 // native histograms). The handler runs one Gather call at a time. Scrapes that arrive during a call share that call's
-// result.
-func (m *Metrics) Handler() http.Handler {
-	return promhttp.HandlerFor(m, promhttp.HandlerOpts{
+// result. It leaves out the metrics with the given full names.
+func (m *Metrics) Handler(without ...string) http.Handler {
+	gather := func() ([]*dto.MetricFamily, error) {
+		all, err := m.Gather()
+		return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool { return slices.Contains(without, f.GetName()) }), err
+	}
+	return promhttp.HandlerFor(prometheus.GathererFunc(gather), promhttp.HandlerOpts{
 		ErrorHandling:       promhttp.ContinueOnError,
 		Registry:            m.registry,
 		MaxRequestsInFlight: maxConcurrentScrapes,

@@ -46,9 +46,9 @@ func (r *Record) Encode() []byte {
 // revocation is a token's entry in Policy.Revoked. Older releases read only its first word and its last.
 func revocation(t *token.Token) string {
 	if t.Expires.IsZero() {
-		return t.Name + " " + t.SHA256.String()[:16]
+		return t.Name + " " + t.SHA256.Fingerprint()
 	}
-	return t.Name + " " + t.Expires.Format(time.RFC3339) + " " + t.SHA256.String()[:16]
+	return t.Name + " " + t.Expires.Format(time.RFC3339) + " " + t.SHA256.Fingerprint()
 }
 
 // trimRevoked forgets the tokens that have ended anyway before any others. So tokens for jobs push out no revocation

@@ -41,8 +41,8 @@ type Tokens struct {
 	current    atomic.Pointer[Set]
 	refused    atomic.Bool
 
-	held     atomic.Pointer[Set] // the cluster's; nil if it holds none
-	lastUsed sync.Map            // name → time.Time, for tokens that have an end
+	held atomic.Pointer[Set] // the cluster's; nil if it holds none
+	uses sync.Map            // name → Use
 }
 
 // A Set is one version of the token file, or of the cluster's tokens. It is never modified.
@@ -50,6 +50,8 @@ type Set struct {
 	Tokens map[string]*Token
 	Digest string // equal on nodes that have the same version
 	Open   bool   // clients need no token
+	// Revoked has a line for each former token, which ends in the Fingerprint of its secret. A file has none.
+	Revoked []string
 
 	misread []error // why grants of the file were left out
 }
@@ -57,9 +59,9 @@ type Set struct {
 // Hold replaces the file's tokens by the cluster's. With nil, the file counts again.
 func (t *Tokens) Hold(set *Set) {
 	t.held.Store(set)
-	t.lastUsed.Range(func(name, _ any) bool {
+	t.uses.Range(func(name, _ any) bool {
 		if t.inUse().Tokens[name.(string)] == nil {
-			t.lastUsed.Delete(name)
+			t.uses.Delete(name)
 		}
 		return true
 	})
@@ -163,14 +165,8 @@ func (t *Tokens) Refused() bool { return t != nil && t.refused.Load() }
 // time. t may be nil.
 func (t *Tokens) Find(token string) *Token {
 	entry := t.find(token)
-	if entry != nil && !entry.Expires.IsZero() {
-		now := t.Now()
-		if entry.Ended(now) {
-			return nil
-		}
-		if last, used := t.lastUsed.Load(entry.Name); !used || now.Sub(last.(time.Time)).Abs() > time.Minute {
-			t.lastUsed.Store(entry.Name, now)
-		}
+	if entry != nil && !entry.Expires.IsZero() && entry.Ended(t.Now()) {
+		return nil
 	}
 	return entry
 }
@@ -178,17 +174,36 @@ func (t *Tokens) Find(token string) *Token {
 // EndOf returns when a token ends that Find would accept but for its end, or else the zero time.
 func (t *Tokens) EndOf(token string) time.Time { return cmp.Or(t.find(token), &Token{}).Expires }
 
-// inUseFor is how long a token counts as in use after a request.
-const inUseFor = 24 * time.Hour
+// The reasons for which a token is refused.
+const (
+	Expired = "expired"
+	Revoked = "revoked"
+	Unknown = "unknown" // anybody can make such a token up, with any name
+)
 
-// Ending returns the tokens that have an end, and are in use at this node.
-func (t *Tokens) Ending() (list []*Token) {
-	for _, token := range t.inUse().Tokens {
-		if last, used := t.lastUsed.Load(token.Name); used && t.Now().Sub(last.(time.Time)) < inUseFor {
-			list = append(list, token)
-		}
+// A Refusal says which token was refused, and why.
+type Refusal struct{ Name, Reason string }
+
+// Refusal describes a token that Find does not accept. It is zero unless the token has the right form, so the name is
+// safe to log. t may be nil.
+func (t *Tokens) Refusal(token string) Refusal {
+	if !IsWellFormed(token) {
+		return Refusal{}
 	}
-	return list
+	sep := len(token) - secretDigits - 1
+	name, fingerprint := token[min(len(Prefix), sep):sep], digest(sha256.Sum256([]byte(token[sep+1:]))).Fingerprint()
+	isThis := func(line string) bool {
+		return strings.HasSuffix(line, fingerprint) && strings.HasPrefix(line, name+" ")
+	}
+	switch {
+	case !tokenName.MatchString(name):
+		return Refusal{}
+	case t.find(token) != nil:
+		return Refusal{name, Expired}
+	case slices.ContainsFunc(t.inUse().Revoked, isThis):
+		return Refusal{name, Revoked}
+	}
+	return Refusal{name, Unknown}
 }
 
 func (t *Tokens) find(token string) *Token {

@@ -46,6 +46,9 @@ func (d digest) MarshalYAML() (any, error) { return d.String(), nil }
 
 func (d digest) String() string { return hex.EncodeToString(d[:]) }
 
+// Fingerprint tells a secret from earlier ones of the same name.
+func (d digest) Fingerprint() string { return hex.EncodeToString(d[:8]) }
+
 var tokenName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,63}$`)
 
 const secretDigits = 64 // length of a secret, in hexadecimal digits

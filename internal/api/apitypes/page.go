@@ -1,5 +1,11 @@
 package apitypes
 
+import (
+	"slices"
+
+	"github.com/estorajed/estorajed/internal/health"
+)
+
 // Grants is the response body of /_token: what the request's token may do.
 type Grants struct {
 	Required     bool     `json:"required"` // the node has a token file
@@ -23,6 +29,8 @@ type Overview struct {
 	RingSummary string           `json:"ring_summary"`
 	Advice      []Advice         `json:"advice"`
 	Ring        []RingSpan       `json:"ring"` // in the order of the partitions
+
+	Links []health.LinkState `json:"links"` // from each node that this one reaches
 }
 
 // The values of Overview.Severity.
@@ -35,12 +43,11 @@ const (
 // An OverviewMember is a Member, with what that node says of itself.
 type OverviewMember struct {
 	Member
-	Missed             int      `json:"missed_keys"` // keys whose writes the node has yet to receive
-	CatchingUp         bool     `json:"catching_up"`
-	StateText          string   `json:"state_text"`
-	VersionText        string   `json:"version_text"`
-	CertificateExpires string   `json:"certificate_expires,omitempty"` // RFC 3339; empty without TLS
-	Traffic            *Traffic `json:"traffic,omitempty"`             // nil if the node gave no report
+	Missed             int    `json:"missed_keys"` // keys whose writes the node has yet to receive
+	CatchingUp         bool   `json:"catching_up"`
+	StateText          string `json:"state_text"`
+	VersionText        string `json:"version_text"`
+	CertificateExpires string `json:"certificate_expires,omitempty"` // RFC 3339; empty without TLS
 }
 
 // Traffic counts a node's requests for keys since its start.
@@ -80,6 +87,15 @@ type RecentRequests struct {
 	Requests    []Request `json:"requests"`     // newest first
 }
 
+// WithoutClients returns r without the clients' addresses.
+func (r RecentRequests) WithoutClients() RecentRequests {
+	r.Requests = slices.Clone(r.Requests)
+	for i := range r.Requests {
+		r.Requests[i].Client = ""
+	}
+	return r
+}
+
 // A Request describes a request that was slow, has failed or was refused. It never holds a key.
 type Request struct {
 	Time        string  `json:"time"` // when it ended; RFC 3339 with milliseconds
@@ -93,4 +109,13 @@ type Request struct {
 	Coordinator string  `json:"coordinator,omitempty"`
 	TraceID     string  `json:"trace_id,omitempty"`
 	Error       string  `json:"error,omitempty"`
+	Client      string  `json:"client,omitempty"` // its address; only for admins
+	Steps       []Step  `json:"steps,omitempty"`  // of a slow request, longest first
+}
+
+// A Step is a part of a request's time.
+type Step struct {
+	Name      string   `json:"name"`
+	Seconds   float64  `json:"seconds"`
+	WaitedFor []string `json:"waited_for,omitempty"` // nodes; set only if the step took a tenth of the time or more
 }

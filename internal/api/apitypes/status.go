@@ -22,6 +22,8 @@ type Status struct {
 	Outlook     string `json:"outlook,omitempty"`   // when the missing copies will be back
 	ZoneRisk    string `json:"zone_risk,omitempty"` // set if the loss of one zone would stop keys from being served
 
+	Faults []health.Fault `json:"faults"` // the half-broken nodes; nil in releases before 0.6
+
 	Waiting   string     `json:"waiting,omitempty"`
 	Members   []Member   `json:"members"`
 	Moves     []string   `json:"moves"` // one line per moving partition, and one per node that is filling its copies
@@ -58,7 +60,7 @@ type PeerCopies struct {
 	AgreedSeconds float64 `json:"agreed_seconds,omitempty"`
 }
 
-// A Member describes one node in a Status. Expected, Storage and Requests are set only for the answering node.
+// A Member describes one node in a Status. Expected, Storage, Requests and Traffic are set only for the answering node.
 type Member struct {
 	Node
 	State       health.State `json:"state"`
@@ -83,6 +85,7 @@ type Member struct {
 	Expected   float64  `json:"expected_partitions,omitempty"`   // the node's fair share of partitions
 	Storage    *Storage `json:"storage,omitempty"`               // the node's disk
 	Requests   uint64   `json:"requests_total,omitempty"`        // requests for keys since startup
+	Traffic    *Traffic `json:"traffic,omitempty"`
 }
 
 // Storage is the state of a node's disk.

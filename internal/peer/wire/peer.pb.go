@@ -204,7 +204,7 @@ func (x Fault_Code) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Fault_Code.Descriptor instead.
 func (Fault_Code) EnumDescriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{31, 0}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{33, 0}
 }
 
 // A Hello is the handshake message. It identifies the sender and the intended receiver.
@@ -662,12 +662,17 @@ type State struct {
 	Stored uint64 `protobuf:"fixed64,12,opt,name=stored,proto3" json:"stored,omitempty"` // the highest ballot of its records
 	Bound  uint64 `protobuf:"fixed64,13,opt,name=bound,proto3" json:"bound,omitempty"`   // the time below which no node may set its clock back
 	// The time on which the clocks have agreed (expiry.Clock.Agreed), in Unix microseconds; 0 if the node knows none.
-	Agreed        int64    `protobuf:"varint,14,opt,name=agreed,proto3" json:"agreed,omitempty"`
-	Policy        uint64   `protobuf:"varint,15,opt,name=policy,proto3" json:"policy,omitempty"`                              // serial of the policy that the node obeys
-	SavedPolicy   uint64   `protobuf:"varint,16,opt,name=saved_policy,json=savedPolicy,proto3" json:"saved_policy,omitempty"` // serial of the policy on its disk
-	Remoteness    int64    `protobuf:"varint,17,opt,name=remoteness,proto3" json:"remoteness,omitempty"`                      // the median round trip to the node's peers, in nanoseconds
-	SlowSync      int64    `protobuf:"varint,18,opt,name=slow_sync,json=slowSync,proto3" json:"slow_sync,omitempty"`          // how long a sync takes there, in nanoseconds; 0 unless that is slow
-	Lossy         []uint32 `protobuf:"varint,19,rep,packed,name=lossy,proto3" json:"lossy,omitempty"`                         // the members that the node's large packets do not reach
+	Agreed      int64    `protobuf:"varint,14,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	Policy      uint64   `protobuf:"varint,15,opt,name=policy,proto3" json:"policy,omitempty"`                              // serial of the policy that the node obeys
+	SavedPolicy uint64   `protobuf:"varint,16,opt,name=saved_policy,json=savedPolicy,proto3" json:"saved_policy,omitempty"` // serial of the policy on its disk
+	Remoteness  int64    `protobuf:"varint,17,opt,name=remoteness,proto3" json:"remoteness,omitempty"`                      // the median round trip to the node's peers, in nanoseconds
+	SlowSync    int64    `protobuf:"varint,18,opt,name=slow_sync,json=slowSync,proto3" json:"slow_sync,omitempty"`          // how long a sync takes there, in nanoseconds; 0 unless that is slow
+	Lossy       []uint32 `protobuf:"varint,19,rep,packed,name=lossy,proto3" json:"lossy,omitempty"`                         // the members that the node's large packets do not reach
+	// What names a half-broken node; see health.Report. The times are nanoseconds.
+	Paths         []*Path `protobuf:"bytes,20,rep,name=paths,proto3" json:"paths,omitempty"`
+	SyncTime      int64   `protobuf:"varint,21,opt,name=sync_time,json=syncTime,proto3" json:"sync_time,omitempty"`
+	Pause         int64   `protobuf:"varint,22,opt,name=pause,proto3" json:"pause,omitempty"`
+	RepairIdle    int64   `protobuf:"varint,23,opt,name=repair_idle,json=repairIdle,proto3" json:"repair_idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -835,6 +840,156 @@ func (x *State) GetLossy() []uint32 {
 	return nil
 }
 
+func (x *State) GetPaths() []*Path {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *State) GetSyncTime() int64 {
+	if x != nil {
+		return x.SyncTime
+	}
+	return 0
+}
+
+func (x *State) GetPause() int64 {
+	if x != nil {
+		return x.Pause
+	}
+	return 0
+}
+
+func (x *State) GetRepairIdle() int64 {
+	if x != nil {
+		return x.RepairIdle
+	}
+	return 0
+}
+
+// A Path describes the node's link to one peer (health.Path).
+type Path struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          uint32                 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	RoundTrip     int64                  `protobuf:"varint,2,opt,name=round_trip,json=roundTrip,proto3" json:"round_trip,omitempty"` // in nanoseconds
+	Obstacle      string                 `protobuf:"bytes,3,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Path) Reset() {
+	*x = Path{}
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Path) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Path) ProtoMessage() {}
+
+func (x *Path) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Path.ProtoReflect.Descriptor instead.
+func (*Path) Descriptor() ([]byte, []int) {
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Path) GetNode() uint32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *Path) GetRoundTrip() int64 {
+	if x != nil {
+		return x.RoundTrip
+	}
+	return 0
+}
+
+func (x *Path) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+// A Step says how long a forwarded operation has waited for something, and for which nodes (timing.Entry).
+type Step struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          uint32                 `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`
+	Took          int64                  `protobuf:"varint,2,opt,name=took,proto3" json:"took,omitempty"` // in nanoseconds
+	Nodes         []uint32               `protobuf:"varint,3,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Step) Reset() {
+	*x = Step{}
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Step) ProtoMessage() {}
+
+func (x *Step) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Step.ProtoReflect.Descriptor instead.
+func (*Step) Descriptor() ([]byte, []int) {
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Step) GetStep() uint32 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *Step) GetTook() int64 {
+	if x != nil {
+		return x.Took
+	}
+	return 0
+}
+
+func (x *Step) GetNodes() []uint32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
 // A Beat is a heartbeat, or the answer to one.
 type Beat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -848,7 +1003,7 @@ type Beat struct {
 
 func (x *Beat) Reset() {
 	*x = Beat{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[6]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -860,7 +1015,7 @@ func (x *Beat) String() string {
 func (*Beat) ProtoMessage() {}
 
 func (x *Beat) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[6]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -873,7 +1028,7 @@ func (x *Beat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beat.ProtoReflect.Descriptor instead.
 func (*Beat) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{6}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Beat) GetNumber() uint64 {
@@ -916,7 +1071,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[7]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -928,7 +1083,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[7]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -941,7 +1096,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{7}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Batch) GetEnvelopes() []*Envelope {
@@ -989,14 +1144,16 @@ type Envelope struct {
 	ScanRequest   *ScanRequest           `protobuf:"bytes,19,opt,name=scan_request,json=scanRequest,proto3" json:"scan_request,omitempty"`       // set in a SCAN request
 	ScanAnswer    *ScanAnswer            `protobuf:"bytes,20,opt,name=scan_answer,json=scanAnswer,proto3" json:"scan_answer,omitempty"`          // answers SCAN
 	Feed          *Feed                  `protobuf:"bytes,21,opt,name=feed,proto3" json:"feed,omitempty"`                                        // set in a FEED request, and in its answer
-	Status        []byte                 `protobuf:"bytes,22,opt,name=status,proto3" json:"status,omitempty"`                                    // answers STATUS with the JSON of an overview.Report
+	Status        []byte                 `protobuf:"bytes,22,opt,name=status,proto3" json:"status,omitempty"`                                    // answers STATUS; without a topic, with the JSON of an overview.Report
+	Topic         string                 `protobuf:"bytes,23,opt,name=topic,proto3" json:"topic,omitempty"`                                      // what else a STATUS request asks for; older releases ignore it
+	Steps         []*Step                `protobuf:"bytes,24,rep,name=steps,proto3" json:"steps,omitempty"`                                      // accompanies the answers to CARRY and GET
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[8]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1165,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[8]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1178,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{8}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Envelope) GetId() uint64 {
@@ -1178,6 +1335,20 @@ func (x *Envelope) GetStatus() []byte {
 	return nil
 }
 
+func (x *Envelope) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *Envelope) GetSteps() []*Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
 // A Feed names a position in the responder's feed (inventory.FeedPosition). In an answer it also holds the notices that
 // lead up to that position (inventory.FeedPage). Fields 5 to 7 have one element for each notice.
 type Feed struct {
@@ -1195,7 +1366,7 @@ type Feed struct {
 
 func (x *Feed) Reset() {
 	*x = Feed{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1378,7 @@ func (x *Feed) String() string {
 func (*Feed) ProtoMessage() {}
 
 func (x *Feed) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1391,7 @@ func (x *Feed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feed.ProtoReflect.Descriptor instead.
 func (*Feed) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{9}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Feed) GetId() uint64 {
@@ -1286,7 +1457,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1469,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1482,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{10}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ScanRequest) GetEpoch() uint64 {
@@ -1375,7 +1546,7 @@ type ScanAnswer struct {
 
 func (x *ScanAnswer) Reset() {
 	*x = ScanAnswer{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +1558,7 @@ func (x *ScanAnswer) String() string {
 func (*ScanAnswer) ProtoMessage() {}
 
 func (x *ScanAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +1571,7 @@ func (x *ScanAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanAnswer.ProtoReflect.Descriptor instead.
 func (*ScanAnswer) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{11}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ScanAnswer) GetEpoch() uint64 {
@@ -1531,7 +1702,7 @@ type Inquiry struct {
 
 func (x *Inquiry) Reset() {
 	*x = Inquiry{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1543,7 +1714,7 @@ func (x *Inquiry) String() string {
 func (*Inquiry) ProtoMessage() {}
 
 func (x *Inquiry) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1556,7 +1727,7 @@ func (x *Inquiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inquiry.ProtoReflect.Descriptor instead.
 func (*Inquiry) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{12}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Inquiry) GetEpoch() uint64 {
@@ -1601,7 +1772,7 @@ type Digests struct {
 
 func (x *Digests) Reset() {
 	*x = Digests{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1784,7 @@ func (x *Digests) String() string {
 func (*Digests) ProtoMessage() {}
 
 func (x *Digests) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1797,7 @@ func (x *Digests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Digests.ProtoReflect.Descriptor instead.
 func (*Digests) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{13}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Digests) GetEpoch() uint64 {
@@ -1705,7 +1876,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1888,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1901,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{14}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Move) GetPartition() uint32 {
@@ -1776,7 +1947,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1788,7 +1959,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1801,7 +1972,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{15}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Listing) GetEpoch() uint64 {
@@ -1855,7 +2026,7 @@ type Entries struct {
 
 func (x *Entries) Reset() {
 	*x = Entries{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +2038,7 @@ func (x *Entries) String() string {
 func (*Entries) ProtoMessage() {}
 
 func (x *Entries) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +2051,7 @@ func (x *Entries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entries.ProtoReflect.Descriptor instead.
 func (*Entries) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{16}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Entries) GetEpoch() uint64 {
@@ -1933,7 +2104,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2116,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2129,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{17}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Entry) GetKey() []byte {
@@ -2016,7 +2187,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2199,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2212,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{18}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Record) GetFields() []byte {
@@ -2096,7 +2267,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2108,7 +2279,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2121,7 +2292,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{19}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Ask) GetEpoch() uint64 {
@@ -2207,7 +2378,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2390,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2403,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{20}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Answer) GetReply() uint32 {
@@ -2320,7 +2491,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2332,7 +2503,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2345,7 +2516,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{21}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Order) GetStart() uint64 {
@@ -2416,7 +2587,7 @@ type Tags struct {
 
 func (x *Tags) Reset() {
 	*x = Tags{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2599,7 @@ func (x *Tags) String() string {
 func (*Tags) ProtoMessage() {}
 
 func (x *Tags) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2612,7 @@ func (x *Tags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tags.ProtoReflect.Descriptor instead.
 func (*Tags) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{22}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Tags) GetAny() bool {
@@ -2483,7 +2654,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2495,7 +2666,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2508,7 +2679,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{23}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Report) GetVersionTime() uint64 {
@@ -2587,7 +2758,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2770,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2783,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{24}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Copy) GetRecord() *Record {
@@ -2643,7 +2814,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2655,7 +2826,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2668,7 +2839,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{25}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Value) GetLength() int64 {
@@ -2718,7 +2889,7 @@ type Upload struct {
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2730,7 +2901,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2743,7 +2914,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{26}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Upload) GetStaging() *Staging {
@@ -2782,7 +2953,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +2965,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +2978,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{27}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Staging) GetTime() uint64 {
@@ -2865,7 +3036,7 @@ type Staged struct {
 
 func (x *Staged) Reset() {
 	*x = Staged{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2877,7 +3048,7 @@ func (x *Staged) String() string {
 func (*Staged) ProtoMessage() {}
 
 func (x *Staged) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2890,7 +3061,7 @@ func (x *Staged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staged.ProtoReflect.Descriptor instead.
 func (*Staged) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{28}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Staged) GetValue() *Value {
@@ -2933,7 +3104,7 @@ type Wanted struct {
 
 func (x *Wanted) Reset() {
 	*x = Wanted{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2945,7 +3116,7 @@ func (x *Wanted) String() string {
 func (*Wanted) ProtoMessage() {}
 
 func (x *Wanted) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2958,7 +3129,7 @@ func (x *Wanted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wanted.ProtoReflect.Descriptor instead.
 func (*Wanted) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{29}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Wanted) GetKey() []byte {
@@ -3024,7 +3195,7 @@ type Given struct {
 
 func (x *Given) Reset() {
 	*x = Given{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[30]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3207,7 @@ func (x *Given) String() string {
 func (*Given) ProtoMessage() {}
 
 func (x *Given) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[30]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3220,7 @@ func (x *Given) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Given.ProtoReflect.Descriptor instead.
 func (*Given) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{30}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Given) GetCopy() *Copy {
@@ -3097,7 +3268,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[31]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3109,7 +3280,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[31]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3122,7 +3293,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{31}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Fault) GetCode() Fault_Code {
@@ -3222,7 +3393,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\funix_seconds\x18\x06 \x01(\x03R\vunixSeconds\x12\x14\n" +
-	"\x05began\x18\a \x01(\x06R\x05began\"\xe1\x03\n" +
+	"\x05began\x18\a \x01(\x06R\x05began\"\xe4\x04\n" +
 	"\x05State\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -3247,7 +3418,21 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"remoteness\x18\x11 \x01(\x03R\n" +
 	"remoteness\x12\x1b\n" +
 	"\tslow_sync\x18\x12 \x01(\x03R\bslowSync\x12\x14\n" +
-	"\x05lossy\x18\x13 \x03(\rR\x05lossy\"~\n" +
+	"\x05lossy\x18\x13 \x03(\rR\x05lossy\x12-\n" +
+	"\x05paths\x18\x14 \x03(\v2\x17.estorajed.peer.v1.PathR\x05paths\x12\x1b\n" +
+	"\tsync_time\x18\x15 \x01(\x03R\bsyncTime\x12\x14\n" +
+	"\x05pause\x18\x16 \x01(\x03R\x05pause\x12\x1f\n" +
+	"\vrepair_idle\x18\x17 \x01(\x03R\n" +
+	"repairIdle\"U\n" +
+	"\x04Path\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\rR\x04node\x12\x1d\n" +
+	"\n" +
+	"round_trip\x18\x02 \x01(\x03R\troundTrip\x12\x1a\n" +
+	"\bobstacle\x18\x03 \x01(\tR\bobstacle\"D\n" +
+	"\x04Step\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\rR\x04step\x12\x12\n" +
+	"\x04took\x18\x02 \x01(\x03R\x04took\x12\x14\n" +
+	"\x05nodes\x18\x03 \x03(\rR\x05nodes\"~\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.estorajed.peer.v1.StateR\x05state\x12\x14\n" +
@@ -3256,7 +3441,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x05Batch\x129\n" +
 	"\tenvelopes\x18\x01 \x03(\v2\x1b.estorajed.peer.v1.EnvelopeR\tenvelopes\x12\x18\n" +
 	"\aclosing\x18\x02 \x01(\bR\aclosing\x12\x12\n" +
-	"\x04mark\x18\x03 \x01(\x06R\x04mark\"\xc9\a\n" +
+	"\x04mark\x18\x03 \x01(\x06R\x04mark\"\x8e\b\n" +
 	"\bEnvelope\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x17.estorajed.peer.v1.KindR\x04kind\x12%\n" +
@@ -3283,7 +3468,9 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\vscan_answer\x18\x14 \x01(\v2\x1d.estorajed.peer.v1.ScanAnswerR\n" +
 	"scanAnswer\x12+\n" +
 	"\x04feed\x18\x15 \x01(\v2\x17.estorajed.peer.v1.FeedR\x04feed\x12\x16\n" +
-	"\x06status\x18\x16 \x01(\fR\x06status\"\xbf\x01\n" +
+	"\x06status\x18\x16 \x01(\fR\x06status\x12\x14\n" +
+	"\x05topic\x18\x17 \x01(\tR\x05topic\x12-\n" +
+	"\x05steps\x18\x18 \x03(\v2\x17.estorajed.peer.v1.StepR\x05steps\"\xbf\x01\n" +
 	"\x04Feed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x10\n" +
@@ -3528,7 +3715,7 @@ func file_internal_peer_wire_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_peer_wire_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_internal_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_internal_peer_wire_peer_proto_goTypes = []any{
 	(Kind)(0),           // 0: estorajed.peer.v1.Kind
 	(Fault_Code)(0),     // 1: estorajed.peer.v1.Fault.Code
@@ -3538,85 +3725,89 @@ var file_internal_peer_wire_peer_proto_goTypes = []any{
 	(*Memory)(nil),      // 5: estorajed.peer.v1.Memory
 	(*Heard)(nil),       // 6: estorajed.peer.v1.Heard
 	(*State)(nil),       // 7: estorajed.peer.v1.State
-	(*Beat)(nil),        // 8: estorajed.peer.v1.Beat
-	(*Batch)(nil),       // 9: estorajed.peer.v1.Batch
-	(*Envelope)(nil),    // 10: estorajed.peer.v1.Envelope
-	(*Feed)(nil),        // 11: estorajed.peer.v1.Feed
-	(*ScanRequest)(nil), // 12: estorajed.peer.v1.ScanRequest
-	(*ScanAnswer)(nil),  // 13: estorajed.peer.v1.ScanAnswer
-	(*Inquiry)(nil),     // 14: estorajed.peer.v1.Inquiry
-	(*Digests)(nil),     // 15: estorajed.peer.v1.Digests
-	(*Move)(nil),        // 16: estorajed.peer.v1.Move
-	(*Listing)(nil),     // 17: estorajed.peer.v1.Listing
-	(*Entries)(nil),     // 18: estorajed.peer.v1.Entries
-	(*Entry)(nil),       // 19: estorajed.peer.v1.Entry
-	(*Record)(nil),      // 20: estorajed.peer.v1.Record
-	(*Ask)(nil),         // 21: estorajed.peer.v1.Ask
-	(*Answer)(nil),      // 22: estorajed.peer.v1.Answer
-	(*Order)(nil),       // 23: estorajed.peer.v1.Order
-	(*Tags)(nil),        // 24: estorajed.peer.v1.Tags
-	(*Report)(nil),      // 25: estorajed.peer.v1.Report
-	(*Copy)(nil),        // 26: estorajed.peer.v1.Copy
-	(*Value)(nil),       // 27: estorajed.peer.v1.Value
-	(*Upload)(nil),      // 28: estorajed.peer.v1.Upload
-	(*Staging)(nil),     // 29: estorajed.peer.v1.Staging
-	(*Staged)(nil),      // 30: estorajed.peer.v1.Staged
-	(*Wanted)(nil),      // 31: estorajed.peer.v1.Wanted
-	(*Given)(nil),       // 32: estorajed.peer.v1.Given
-	(*Fault)(nil),       // 33: estorajed.peer.v1.Fault
+	(*Path)(nil),        // 8: estorajed.peer.v1.Path
+	(*Step)(nil),        // 9: estorajed.peer.v1.Step
+	(*Beat)(nil),        // 10: estorajed.peer.v1.Beat
+	(*Batch)(nil),       // 11: estorajed.peer.v1.Batch
+	(*Envelope)(nil),    // 12: estorajed.peer.v1.Envelope
+	(*Feed)(nil),        // 13: estorajed.peer.v1.Feed
+	(*ScanRequest)(nil), // 14: estorajed.peer.v1.ScanRequest
+	(*ScanAnswer)(nil),  // 15: estorajed.peer.v1.ScanAnswer
+	(*Inquiry)(nil),     // 16: estorajed.peer.v1.Inquiry
+	(*Digests)(nil),     // 17: estorajed.peer.v1.Digests
+	(*Move)(nil),        // 18: estorajed.peer.v1.Move
+	(*Listing)(nil),     // 19: estorajed.peer.v1.Listing
+	(*Entries)(nil),     // 20: estorajed.peer.v1.Entries
+	(*Entry)(nil),       // 21: estorajed.peer.v1.Entry
+	(*Record)(nil),      // 22: estorajed.peer.v1.Record
+	(*Ask)(nil),         // 23: estorajed.peer.v1.Ask
+	(*Answer)(nil),      // 24: estorajed.peer.v1.Answer
+	(*Order)(nil),       // 25: estorajed.peer.v1.Order
+	(*Tags)(nil),        // 26: estorajed.peer.v1.Tags
+	(*Report)(nil),      // 27: estorajed.peer.v1.Report
+	(*Copy)(nil),        // 28: estorajed.peer.v1.Copy
+	(*Value)(nil),       // 29: estorajed.peer.v1.Value
+	(*Upload)(nil),      // 30: estorajed.peer.v1.Upload
+	(*Staging)(nil),     // 31: estorajed.peer.v1.Staging
+	(*Staged)(nil),      // 32: estorajed.peer.v1.Staged
+	(*Wanted)(nil),      // 33: estorajed.peer.v1.Wanted
+	(*Given)(nil),       // 34: estorajed.peer.v1.Given
+	(*Fault)(nil),       // 35: estorajed.peer.v1.Fault
 }
 var file_internal_peer_wire_peer_proto_depIdxs = []int32{
 	7,  // 0: estorajed.peer.v1.Hello.state:type_name -> estorajed.peer.v1.State
 	3,  // 1: estorajed.peer.v1.Hello.past:type_name -> estorajed.peer.v1.Past
 	6,  // 2: estorajed.peer.v1.Hello.known:type_name -> estorajed.peer.v1.Heard
 	6,  // 3: estorajed.peer.v1.Memory.nodes:type_name -> estorajed.peer.v1.Heard
-	7,  // 4: estorajed.peer.v1.Beat.state:type_name -> estorajed.peer.v1.State
-	10, // 5: estorajed.peer.v1.Batch.envelopes:type_name -> estorajed.peer.v1.Envelope
-	0,  // 6: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
-	21, // 7: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
-	23, // 8: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
-	27, // 9: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
-	22, // 10: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
-	26, // 11: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
-	25, // 12: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
-	33, // 13: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
-	14, // 14: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
-	15, // 15: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
-	17, // 16: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
-	18, // 17: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
-	12, // 18: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
-	13, // 19: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
-	11, // 20: estorajed.peer.v1.Envelope.feed:type_name -> estorajed.peer.v1.Feed
-	16, // 21: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
-	19, // 22: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
-	20, // 23: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
-	20, // 24: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
-	24, // 25: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
-	24, // 26: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
-	33, // 27: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
-	20, // 28: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
-	29, // 29: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
-	27, // 30: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
-	33, // 31: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
-	26, // 32: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
-	33, // 33: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
-	1,  // 34: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
-	33, // 35: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
-	9,  // 36: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
-	8,  // 37: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
-	28, // 38: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
-	31, // 39: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
-	4,  // 40: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
-	9,  // 41: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
-	8,  // 42: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
-	30, // 43: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
-	32, // 44: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
-	5,  // 45: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
-	41, // [41:46] is the sub-list for method output_type
-	36, // [36:41] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	8,  // 4: estorajed.peer.v1.State.paths:type_name -> estorajed.peer.v1.Path
+	7,  // 5: estorajed.peer.v1.Beat.state:type_name -> estorajed.peer.v1.State
+	12, // 6: estorajed.peer.v1.Batch.envelopes:type_name -> estorajed.peer.v1.Envelope
+	0,  // 7: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
+	23, // 8: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
+	25, // 9: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
+	29, // 10: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
+	24, // 11: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
+	28, // 12: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
+	27, // 13: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
+	35, // 14: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
+	16, // 15: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
+	17, // 16: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
+	19, // 17: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
+	20, // 18: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
+	14, // 19: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
+	15, // 20: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
+	13, // 21: estorajed.peer.v1.Envelope.feed:type_name -> estorajed.peer.v1.Feed
+	9,  // 22: estorajed.peer.v1.Envelope.steps:type_name -> estorajed.peer.v1.Step
+	18, // 23: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
+	21, // 24: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
+	22, // 25: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
+	22, // 26: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
+	26, // 27: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
+	26, // 28: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
+	35, // 29: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
+	22, // 30: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
+	31, // 31: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
+	29, // 32: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
+	35, // 33: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
+	28, // 34: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
+	35, // 35: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
+	1,  // 36: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
+	35, // 37: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
+	11, // 38: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
+	10, // 39: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
+	30, // 40: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
+	33, // 41: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
+	4,  // 42: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
+	11, // 43: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
+	10, // 44: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
+	32, // 45: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
+	34, // 46: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
+	5,  // 47: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
+	43, // [43:48] is the sub-list for method output_type
+	38, // [38:43] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_internal_peer_wire_peer_proto_init() }
@@ -3624,15 +3815,15 @@ func file_internal_peer_wire_peer_proto_init() {
 	if File_internal_peer_wire_peer_proto != nil {
 		return
 	}
-	file_internal_peer_wire_peer_proto_msgTypes[18].OneofWrappers = []any{}
-	file_internal_peer_wire_peer_proto_msgTypes[25].OneofWrappers = []any{}
+	file_internal_peer_wire_peer_proto_msgTypes[20].OneofWrappers = []any{}
+	file_internal_peer_wire_peer_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_peer_wire_peer_proto_rawDesc), len(file_internal_peer_wire_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -129,6 +129,7 @@ func (w *watchedFile) Sync() error {
 	kind := &w.bulk
 	if w.isJournal {
 		kind = &w.ordinary
+		defer w.syncs.end(w.syncs.begin())
 	}
 	defer kind.begin().Add(-1)
 	return w.file.Sync()

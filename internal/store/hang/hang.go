@@ -29,8 +29,9 @@ const (
 
 // A Detector tells whether a disk hangs. It is safe for concurrent use. A nil Detector never reports a hang.
 type Detector struct {
-	ordinary, bulk calls
-	hung           atomic.Pointer[chan struct{}] // closed while the disk hangs; replaced when it recovers
+	ordinary, bulk   calls
+	hung             atomic.Pointer[chan struct{}] // closed while the disk hangs; replaced when it recovers
+	syncs, idleSyncs syncTimes                     // of the journal, and of TimeIdleSyncs
 }
 
 // New makes a Detector; it starts nothing.

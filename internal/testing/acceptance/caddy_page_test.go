@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
-var pagePaths = []string{"/_ui", "/_ui/", "/_ui/app.js", "/_token", "/_overview", "/_requests", "/_policy", "/_nodes/a/../b%0A?copies=true", "/_nodes/delete/node_1"}
+var pagePaths = []string{"/_ui", "/_ui/", "/_ui/app.js", "/_token", "/_tokens", "/_top", "/_overview", "/_requests", "/_policy", "/_nodes/a/../b%0A?copies=true", "/_nodes/delete/node_1"}
 
 // expectAnswer sends a request without a body, and checks the answer's status and a part of its text.
 func expectAnswer(t *testing.T, address, method, path, header string, status int, text string) {
@@ -48,7 +48,7 @@ func TestBalancerOpensThePageAndNothingElse(t *testing.T) {
 			expectAnswer(t, b.Address(), method, path, "", status, map[int]string{400: `"code":"bad_key"`, 404: `"code":"no_endpoint"`}[status])
 		}
 	}
-	for _, path := range []string{"/metrics", "/_ready", "/_cluster_status", "/_nodes_discovery", "/_cluster/pause", "/_uix", "/_token/", "/_overview%0A"} {
+	for _, path := range []string{"/metrics", "/_ready", "/_report", "/_cluster_status", "/_nodes_discovery", "/_cluster/pause", "/_uix", "/_token/", "/_overview%0A"} {
 		expectAnswer(t, b.Address(), "GET", path, "", 404, `"code":"no_endpoint"`)
 	}
 	if n.requests() != 0 {

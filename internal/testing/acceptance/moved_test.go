@@ -131,6 +131,9 @@ func TestSystemCloneDoesNotTakeOver(t *testing.T) {
 	clone.Host, original.Host = original.Host, clone.Host
 	c.node(2).start()
 	c.awaitValue()
+	for i := range 2 { // they know better only once they have connected to it, and a read does not need that
+		poll.Until(t, formTimeout, func() error { return c.checkSeesAllNodes(t, i) })
+	}
 	if err := checkRefusesToStart(clone, []string{"node_3 is already running", "is connected to it"}); err != nil {
 		t.Error(err)
 	}

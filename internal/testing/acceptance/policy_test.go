@@ -193,7 +193,7 @@ func TestPolicyIsAdoptedAndDroppedWhileTheClusterServes(t *testing.T) {
 		return err
 	})
 	c.node(2).wantStatus(tokens[0], "", http.StatusNotFound)
-	first.sudoSays(false, "policy adopt", "tokens")
+	first.sudoSays(true, "policy adopt", "tokens")
 	if c.adopt(); !strings.Contains(first.sudo("policy"), "- leaked ") {
 		t.Error("the next policy has forgotten a revocation")
 	}

@@ -56,7 +56,7 @@ func TestSystemPrintedBalancersServeKeysAndThePage(t *testing.T) {
 				return body
 			}
 			ask("PUT", "/"+name, 201)
-			for _, path := range []string{"/" + name, "/_keys", "/_ui/", "/_ui/main.js", "/_token", "/_requests", "/_nodes/k", "/_policy?format=json"} {
+			for _, path := range []string{"/" + name, "/_keys", "/_ui/", "/_ui/main.js", "/_token", "/_tokens", "/_top", "/_requests", "/_nodes/k", "/_policy?format=json"} {
 				ask("GET", path, 200)
 			}
 			for _, request := range []string{"GET /_cluster_status", "GET /metrics", "GET /_uix", "DELETE /_policy", "DELETE /_nodes/delete/node_2"} {

@@ -13,7 +13,7 @@ import (
 )
 
 // The tests behind the tag 'system' take minutes, or need root for mounts and ptrace. They need the Debian packages
-// e2fsprogs, strace and util-linux.
+// e2fsprogs, iproute2, nftables, strace and util-linux.
 
 func needRoot(t *testing.T) {
 	t.Helper()

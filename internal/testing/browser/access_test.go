@@ -20,12 +20,18 @@ func TestPageShowsTokensAndRulesToAnAdmin(t *testing.T) {
 	p.signIn(ci)
 	p.sees(".placeholder", "need an admin token")
 	p.lacks("nav a", "Access")
+	p.click("nav a", "Top")
+	p.sees("h1", "Your token's traffic")
+	p.sees(".top", "ci")
+	p.lacks(".top", "127.0.0.1")
+	p.goTo("access")
 	p.click("button", "Sign out")
 
 	p.signIn(admin)
 	p.sees("nav a", "Access")
 	p.sees(".access code", "-read='<b>ci/'")
 	p.sees(".access .badge.warning", "")
+	p.sees(`.access [data-id="ci"]`, "127.0.0.1")
 	p.look("access")
 	run := func(line string) {
 		t.Helper()

@@ -105,7 +105,13 @@ func TestFiveNodes(t *testing.T) {
 		p.until(`parseFloat(document.querySelector(%s).textContent) > 0`, `.traffic tr[data-id="`+name+`"] .graph span`)
 	}
 	p.until(`(([, n, unit]) => unit === "min" || n >= %s)(document.querySelector('[data-id="Traffic"] header').textContent.match(/last (\d+) (\w+)/))`, *graphSeconds)
+	p.until(`document.querySelectorAll(".links td.ok").length === 20`)
 	p.look("five-healthy")
+	p.click("nav a", "Top")
+	p.sees(`[data-id="Keys"] .top`, "load/")
+	p.sees(`[data-id="Clients"] .top`, "127.0.0.1")
+	p.look("top")
+	p.click("nav a", "Cluster")
 
 	last.Kill()
 	killed := time.Now()
@@ -114,6 +120,7 @@ func TestFiveNodes(t *testing.T) {
 	p.seesVerdictOfStatus(first, "4 of 5 nodes serve. All keys can be served")
 	p.sees(".verdict h1", "node_5 is down. All keys are served.")
 	p.sees(".advice", "node_5")
+	p.sees(`.links tr[data-id="node_2"] td:last-child`, "down")
 	p.sees(".ring .missing", "node_5, copy missing")
 	p.until(`!document.querySelector(".ring .stopped") && document.title.startsWith("Needs attention")`)
 	p.look("five-one-down")

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
@@ -194,6 +195,16 @@ func (p *Process) LogTail() string {
 	return log
 }
 
+// Stutter stops the process for nine tenths of each second, until ctx ends.
+func (p *Process) Stutter(ctx context.Context) {
+	for ctx.Err() == nil {
+		_ = p.Signal(syscall.SIGSTOP) // fails only if the process has ended
+		_ = sleep.For(ctx, 900*time.Millisecond)
+		_ = p.Signal(syscall.SIGCONT)
+		_ = sleep.For(ctx, 100*time.Millisecond)
+	}
+}
+
 // A SyscallInjector runs strace to inject errors into another process.
 type SyscallInjector struct{ cmd *exec.Cmd }
 
@@ -205,7 +216,12 @@ func FailSyncs(pid int, calls string) (*SyscallInjector, error) {
 
 // DelaySyncs attaches strace to a process, so that each sync takes d longer. It returns once strace is attached.
 func DelaySyncs(ctx context.Context, pid int, d time.Duration) (*SyscallInjector, error) {
-	inj, err := inject(pid, "fsync,fdatasync,syncfs", fmt.Sprint("delay_enter=", d.Microseconds()))
+	return DelayCalls(ctx, pid, "fsync,fdatasync,syncfs", d)
+}
+
+// DelayCalls is DelaySyncs for a comma-separated list of any system calls.
+func DelayCalls(ctx context.Context, pid int, calls string, d time.Duration) (*SyscallInjector, error) {
+	inj, err := inject(pid, calls, fmt.Sprint("delay_enter=", d.Microseconds()))
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -96,6 +97,13 @@ const damagedKey = "damaged"
 func (r *observedRig) checkAlerts(t *testing.T) {
 	nodes := r.cluster.Nodes
 	r.jaeger.Kill()
+	ctx, endStutter := context.WithCancel(t.Context())
+	var stutter sync.WaitGroup
+	stutter.Go(func() { nodes[2].Stutter(ctx) })
+	r.awaitFiring(t, "EstorajedNodeHalfBroken")
+	endStutter()
+	stutter.Wait()
+
 	nodes[2].Kill()
 	r.awaitFiring(t, "EstorajedNodeDown", "EstorajedCopiesMissing")
 

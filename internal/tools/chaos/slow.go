@@ -26,6 +26,11 @@ func (t *targets) slowDown(ctx context.Context, f fault) error {
 		return runLines("tc qdisc add dev "+ns+limit, "tc -n "+ns+" qdisc add dev eth0"+limit)
 	case largePacketsLost:
 		var err error
+		for i := range t.members { // a virtual link carries many packets as one, which the firewall would take for a large one
+			limit := "ip -n " + networkNamespace(i) + " link set eth0 gso_max_segs "
+			t.undo = append(t.undo, func() error { return runLines(limit + "65535") })
+			err = errors.Join(err, runLines(limit+"1"))
+		}
 		for _, link := range linksToCut(fault{kind: isolated, nodes: f.nodes}, len(t.members)) {
 			t.undo = append(t.undo, func() error { return runNft(link[1], "flush set ip chaos narrow") })
 			err = errors.Join(err, runNft(link[1], "add element ip chaos narrow { "+nodeIP(link[0])+" }"))

@@ -37,6 +37,11 @@ func clusterBoard() board {
 					"Whether the other nodes reach a node. Normal: green. Red means that no node reaches it, so it is down; start it. Orange means that only some do, so check the network. See EstorajedNodeCutOff in the runbook.",
 					textMapping(map[string]colouredText{"0": {"by none", "red"}, "1": {"by some", "orange"}, "2": {"by all", "green"}}),
 					query("{{peer}}", `max by (peer) (estorajed_peer_up{$cluster}) + min by (peer) (estorajed_peer_up{$cluster})`)),
+				linkMatrix(12, "Links",
+					"The round trip from each row's node to each column's. Normal: green, however long. 'unreachable' in a whole column means that this node is down; elsewhere, check routes and firewalls. For 'large packets lost', check the MTU. See EstorajedNodeCutOff in the runbook."),
+				graph(13, "Half-broken nodes", units.Short,
+					"How many nodes blame a node for each cause. Normal: none. 'estorajed status' has the next step. See EstorajedNodeHalfBroken in the runbook.",
+					query("{{node}}: {{cause}}", `count by (node, cause) (estorajed_fault{$cluster})`)).NoValue("none").Span(quarter).Height(matrixHeight),
 			}},
 			{title: "etcd: cluster metadata", panels: panels{
 				graph(20, "Voters", units.Short,

@@ -115,6 +115,18 @@ func latencyBoard() board {
 					"1 while a node lacks the latest change of the cluster's tokens and rules. Normal: 0, except for a moment after a change. If not, the node is cut off from the others, and may accept a revoked token. Check its network, or stop it.",
 					query(byNode, "estorajed_policy_serial{$nodes} < bool scalar(max(estorajed_policy_serial{$cluster}))")).Span(gridColumns / 3),
 			}},
+			{title: "Who loads the cluster", panels: panels{
+				graph(70, "Requests by token", units.RequestsPerSecond,
+					"The ten busiest tokens, and the three with the most errors. Normal: what each team expects. For addresses and keys, run 'estorajed top'.",
+					query("{{token}}", `topk(10, `+rate("estorajed_token_requests_total", "$nodes", "token")+`)`),
+					query("{{token}}: errors", `topk(3, `+rate("estorajed_token_requests_total", `$nodes,result!="served"`, "token")+`)`)).NoValue("none"),
+				graph(71, "Bytes by token", units.BytesPerSecondIEC,
+					"The ten tokens with the most traffic. Normal: what each team expects. For addresses and keys, run 'estorajed top'.",
+					query("{{token}}: {{direction}}", `topk(10, `+rate("estorajed_token_bytes_total", "$nodes", "token", "direction")+`)`)).NoValue("none"),
+				graph(72, "Uploads that the cluster has slowed", units.OpsPerSecond,
+					"Uploads that waited for replicas for more than 250 ms, plus 50 ms for each MiB. Normal: 0. If not, links or disks are too slow for this load. See EstorajedLatencyHigh in the runbook.",
+					query(byNode, rate("estorajed_coordinator_slow_uploads_total", "$nodes", "instance"))),
+			}},
 			{title: "Value sizes and forwarding", collapsed: true, panels: panels{
 				graph(40, "Client traffic", units.BytesPerSecondIEC,
 					"Bytes of values that came in and went out. Normal: follows the request rate. Large values can explain slow requests. If traffic grows faster than the request rate, check the panel 'Size of values, p99'.",

@@ -263,3 +263,25 @@ func alertTable(id uint32, title, description string) *table.PanelBuilder {
 			"renameByName":  map[string]string{"severity": "Severity", "alertname": "Alert", "instance": "Node"},
 		}}})
 }
+
+// matrixHeight shows twelve nodes without scrolling.
+const matrixHeight = 14
+
+// linkMatrix returns a table with a row and a column for each node. Negative values stand for links that fail.
+func linkMatrix(id uint32, title, description string) *table.PanelBuilder {
+	const expr = `max by (instance, peer) ((estorajed_peer_large_packets_lost{$cluster} == 1) - 3 or (estorajed_peer_up{$cluster} == 0) - 1 or estorajed_peer_round_trip_seconds{$cluster})`
+	return table.NewPanelBuilder().Id(id).Title(title).Unit(units.Seconds).Description(description).
+		Span(gridColumns-quarter).Height(matrixHeight).
+		Thresholds(colourBelow("red", threshold{0, "green"})).NoValue("–").
+		Mappings([]dashboard.ValueMapping{textMapping(map[string]colouredText{"-1": {"unreachable", "red"}, "-2": {"large packets lost", "red"}})}).
+		OverrideByFieldType("number", []dashboard.DynamicConfigValue{
+			{Id: "custom.cellOptions", Value: map[string]string{"type": "color-background", "mode": "basic"}}, {Id: "custom.minWidth", Value: 70},
+		}).
+		WithTarget(instantQuery("", expr).Format(prometheus.PromQueryFormatTable)).
+		Transformations([]dashboard.DataTransformerConfig{
+			// Columns come in the order in which the rows first name them.
+			{Id: "sortBy", Options: map[string]any{"sort": []map[string]string{{"field": "peer"}}}},
+			{Id: "groupingToMatrix", Options: map[string]string{"rowField": "instance", "columnField": "peer", "valueField": "Value", "emptyValue": "null"}},
+			{Id: "sortBy", Options: map[string]any{"sort": []map[string]string{{"field": `instance\peer`}}}},
+		})
+}

@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import { dateTime } from "./format.js";
 import { canonical, nameOf } from "./path.js";
 import { Poller } from "./poll.js";
-import { badge, card, command, failure, placeholder, table } from "./widgets.js";
+import { badge, card, command, failure, placeholder, table, twoLines } from "./widgets.js";
 
 const soon = 14 * 86_400_000; // as in the alert
 
@@ -13,7 +13,7 @@ export function accessView(draw) {
   let policy = null;
   let problem = null;
   const mayAsk = () => session.grants?.admin && session.grants.required;
-  const poller = new Poller(async (signal) => (mayAsk() ? getJSON("/_policy?format=json", { signal }) : null), (result, error) => {
+  const poller = new Poller(async (signal) => (mayAsk() ? load(signal) : null), (result, error) => {
     [policy, problem] = [result, error];
     draw();
   });
@@ -25,7 +25,7 @@ export function accessView(draw) {
     return [
       h("h1", null, "Tokens and rules"),
       card("Tokens", "a secret is shown only when its token is made",
-        table("access", [{ name: "Token" }, { name: "Expires" }, { name: "Grants" }, { name: "To revoke it" }], policy.tokens.map(tokenRow)),
+        table("access", [{ name: "Token" }, { name: "Expires" }, { name: "Last use" }, { name: "Grants" }, { name: "To revoke it" }], policy.tokens.map(tokenRow)),
         h("p", { class: "muted" }, "To add a token:"), command("estorajed token team -read=team/ -write=team/ -ttl 90d")),
       card("Rules", policy.rules.length > 0 ? "edit a line, and run it" : "no prefix has one",
         policy.rules.length > 0 && table("access", [{ name: "Prefix" }, { name: "To change its rules" }, { name: "To remove them" }], policy.rules.map(ruleRow)),
@@ -37,14 +37,22 @@ export function accessView(draw) {
   return { render, close: () => poller.stop() };
 }
 
+// An older node, or a balancer with older settings, tells no last uses.
+async function load(signal) {
+  const [policy, uses] = await Promise.all([getJSON("/_policy?format=json", { signal }), getJSON("/_tokens", { signal }).catch(() => null)]);
+  const byName = new Map(uses?.tokens.map((use) => [use.name, use]));
+  return { ...policy, tokens: policy.tokens.map((token) => ({ ...token, use: byName.get(token.name) })) };
+}
+
 function hint(title, text, line) {
   return h("section", { class: "card" }, placeholder("lock", title, h("p", null, text), command(line)));
 }
 
-function tokenRow({ name, grants, expires }) {
+function tokenRow({ name, grants, expires, use }) {
   const left = new Date(expires) - Date.now();
   const end = !expires ? "never" : left < 0 ? badge("outage", "expired") : left < soon ? badge("warning", dateTime(expires)) : dateTime(expires);
-  return { id: name, cells: [name, end, h("code", null, grants.join(" ")), command(`estorajed revoke ${quote(name)}`)] };
+  const used = use?.last_use ? twoLines(dateTime(use.last_use), use.from) : use ? "none recorded" : "unknown";
+  return { id: name, cells: [name, end, used, h("code", null, grants.join(" ")), command(`estorajed revoke ${quote(name)}`)] };
 }
 
 function ruleRow({ path, flags }) {

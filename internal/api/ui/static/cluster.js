@@ -3,6 +3,7 @@
 import { curl } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, count, countOf, date, duration, none, percent } from "./format.js";
+import { linksCard } from "./links.js";
 import { prefixesCard } from "./prefixes.js";
 import { nodeLabel, paletteOf, ringCard } from "./ring.js";
 import { trafficCard } from "./traffic.js";
@@ -23,6 +24,7 @@ function render(overview) {
     h("div", { class: "columns", "data-id": "columns" },
       ringCard(overview, palette),
       h("div", { class: "stack" }, nodesCard(overview, palette), trafficCard(overview.members, palette))),
+    linksCard(overview, palette),
     h("footer", null, h("p", { class: "muted" }, overview.etcd_summary, " ", overview.ring_summary), command(curl("/_overview"))),
   ];
 }
@@ -57,7 +59,7 @@ function nodesCard({ members, node, partitions }, palette) {
 
 function severityOf(member) {
   if (member.state === "down") return "outage";
-  if (!member.ready || member.full) return "warning";
+  if (!member.ready || member.full || member.state_text.includes("half broken")) return "warning";
   return member.state_text === "serving" ? "ok" : "info";
 }
 

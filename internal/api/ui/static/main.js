@@ -11,10 +11,11 @@ import { loginView } from "./login.js";
 import { nameOf } from "./path.js";
 import { Poller } from "./poll.js";
 import { requestsView } from "./requests.js";
+import { topView } from "./top.js";
 import { recordTraffic } from "./traffic.js";
 import { badge, button, icon, iconButton, placeholder } from "./widgets.js";
 
-const views = { cluster: clusterView, keys: keysView, requests: requestsView, access: accessView };
+const views = { cluster: clusterView, keys: keysView, top: topView, requests: requestsView, access: accessView };
 const severities = { ok: "Healthy", warning: "Needs attention", outage: "Outage" };
 const overviewTimeout = 4000;
 
@@ -100,7 +101,7 @@ function bar() {
   const tab = (name, label) => h("a", { href: `#${name}`, "aria-current": name === viewName && "page" }, label);
   return h("div", null,
     h("a", { class: "brand", href: "#cluster" }, h("img", { src: "icon.svg", alt: "", width: 22, height: 22 }), "estorajed"),
-    view && h("nav", { "aria-label": "Views" }, tab("cluster", "Cluster"), tab("keys", "Keys"), tab("requests", "Requests"),
+    view && h("nav", { "aria-label": "Views" }, tab("cluster", "Cluster"), tab("keys", "Keys"), tab("top", "Top"), tab("requests", "Requests"),
       session.grants.admin && session.grants.required && tab("access", "Access")),
     h("div", { class: "state" },
       overview && h("span", { class: "muted asked", title: "The node that serves this web UI" }, overview.node),

@@ -70,6 +70,10 @@ export function requestsView(draw) {
   return { render, close: () => poller.stop() };
 }
 
+function step({ name, seconds, waited_for: nodes }) {
+  return `${name} ${latency(seconds)}${nodes ? ` (waited for ${nodes.join(", ")})` : ""}`;
+}
+
 function row(request) {
   const severity = hasFailed(request) ? "outage" : request.status >= 400 ? "warning" : "ok";
   return {
@@ -79,8 +83,9 @@ function row(request) {
       badge(severity, String(request.status)),
       [
         h("div", null, h("code", null, `${request.method} ${request.route}`), request.key_hash && h("span", { class: "muted" }, " key ", h("code", null, request.key_hash)),
-          request.token && h("span", { class: "muted" }, ` token ${request.token}`)),
+          request.token && h("span", { class: "muted" }, ` token ${request.token}`), request.client && h("span", { class: "muted" }, ` from ${request.client}`)),
         request.error && h("div", { class: "muted reason" }, request.error),
+        request.steps && h("div", { class: "muted reason" }, request.steps.map(step).join("; ")),
       ],
       [latency(request.seconds), request.slow && h("span", { class: "tag" }, "slow")],
       request.coordinator || none,

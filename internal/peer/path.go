@@ -1,0 +1,77 @@
+package peer
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
+)
+
+// A peer without a session need not be dead. This file gathers its other signs of life, which name the broken part.
+
+const (
+	callValidFor = 1500 * time.Millisecond
+	// A session outlasts the certificates that began it. So a peer that is up is inspected too, but less often. Once
+	// any link has an obstacle, all are inspected often: the culprit is told by the links that work.
+	inspectInterval   = 2 * time.Second
+	inspectUpInterval = 12 * time.Second
+)
+
+// Path describes the link to the peer. ok is false if the peer shows no sign of life.
+func (p *Peer) Path() (path health.Path, ok bool) {
+	s, calledAt := p.link.Load().session, p.calledAt.Load()
+	if path.Node = p.node; s != nil {
+		path.RTT = time.Duration(s.rtt.Load())
+	}
+	switch obstacle := p.obstacle.Load(); {
+	case obstacle != nil:
+		path.Obstacle = *obstacle
+	case s == nil && (calledAt == nil || time.Since(*calledAt) > callValidFor):
+		return path, false
+	case p.lossy.Load():
+		path.Obstacle = health.LargePacketsLost
+	case s == nil:
+		path.Obstacle = health.Cut
+	}
+	return path, true
+}
+
+// noteCall notes that a node's heartbeat has arrived.
+func (p *Peers) noteCall(node ring.NodeID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if peer := p.peers[node]; peer != nil {
+		peer.calledAt.Store(new(time.Now()))
+	}
+}
+
+func (p *Peer) inspectLoop(ctx context.Context) {
+	last := time.Now()
+	for now := range sleep.Every(ctx, inspectInterval) {
+		address, known := p.peers.config.Address(p.node)
+		if !known || p.Up() && now.Sub(last) < inspectUpInterval && !p.peers.knowOfObstacle() {
+			continue
+		}
+		var obstacle *health.Cause
+		if cause := p.peers.config.Inspect(ctx, address, p.Up()); cause != "" {
+			obstacle = &cause
+		}
+		p.obstacle.Store(obstacle)
+		last = now
+	}
+}
+
+// knowOfObstacle reports whether this node, or one that it reaches, has found an obstacle in a link.
+func (p *Peers) knowOfObstacle() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, peer := range p.peers {
+		if peer.obstacle.Load() != nil || slices.ContainsFunc(peer.Report().Paths, func(path health.Path) bool { return path.Obstacle != "" }) {
+			return true
+		}
+	}
+	return false
+}
