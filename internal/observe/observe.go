@@ -179,3 +179,10 @@ var processStart = time.Now()
 func startStopwatch() stopwatch { return stopwatch(time.Since(processStart)) }
 
 func (s stopwatch) elapsed() time.Duration { return time.Duration(startStopwatch() - s) }
+
+// began returns when the stopwatch was started. It reads the wall clock last, so a pause between the two reads makes the
+// result later, never earlier. So a span cannot begin before its parent.
+func (s stopwatch) began() time.Time {
+	elapsed := s.elapsed()
+	return time.Now().Add(-elapsed)
+}

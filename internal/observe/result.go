@@ -90,7 +90,7 @@ func (o *Observer) backdateSpan(ctx context.Context, name string, start stopwatc
 	if took <= o.quickThreshold && !isNodeFault(result) || !o.tracer.IsSampled(ctx) {
 		return telemetry.Span{}
 	}
-	_, span := o.tracer.StartWithOptions(ctx, name, telemetry.SpanOptions{Kind: kind, StartTime: time.Now().Add(-start.elapsed())})
+	_, span := o.tracer.StartWithOptions(ctx, name, telemetry.SpanOptions{Kind: kind, StartTime: start.began()})
 	return span
 }
 
