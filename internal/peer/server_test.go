@@ -22,6 +22,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
@@ -250,6 +251,28 @@ func TestShutdownWaitsForOperations(t *testing.T) {
 		}
 	}
 	server.stop(t)
+}
+
+// A session opens its heartbeats after its requests. A refusal of them would end it, with the operations in progress.
+func TestShutdownAdmitsLateHeartbeats(t *testing.T) {
+	network, arrived, release := newNetwork(t), make(chan struct{}), make(chan struct{})
+	c := network.config(2, 1)
+	c.HighestStart = func(ring.NodeID) uint64 { close(arrived); <-release; return 0 }
+	server := network.start(c)
+	network.set(1, "127.0.0.1:1")
+	client, ctx := rawClient(t, network, &wire.Hello{Version: Version, Cluster: testClusterID, Node: 1, Start: 1, To: 2})
+	heartbeats, err := client.Pulse(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-arrived
+	server.cancelServer()
+	<-server.draining
+	close(release)
+	_ = heartbeats.Send(&wire.Beat{Number: 1}) // Recv reports a failure
+	if beat, err := heartbeats.Recv(); beat.GetNumber() != 1 {
+		t.Errorf("got %v, error %v; want an answer to the heartbeat", beat, err)
+	}
 }
 
 func TestShutdownWaitsForTransfers(t *testing.T) {
