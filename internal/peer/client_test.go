@@ -88,9 +88,10 @@ func TestOperationsRoundTrip(t *testing.T) {
 // not block. A request that blocks must not delay later requests.
 func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 	server, peer := startPair(t, nil)
-	release := make(chan struct{})
+	blocked, release := make(chan struct{}, 2), make(chan struct{})
 	server.local.ask = func(_ context.Context, k key.Key, m register.Message) (register.Answer, error) {
 		if k == "slow" || k == "busy" && !m.NoWait {
+			blocked <- struct{}{}
 			<-release
 		}
 		if k == "busy" && m.NoWait {
@@ -110,6 +111,7 @@ func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 		_, err := peer.Ask(t.Context(), "slow", register.Message{To: 2, Phase: register.Look})
 		slow <- err
 	}()
+	<-blocked
 	for _, prompt := range []bool{false, true} {
 		server.local.prompt.Store(prompt)
 		a, err := peer.Ask(t.Context(), "k", register.Message{To: 2, Phase: register.Prepare, Ballot: stampAt(5, 1)})
@@ -125,6 +127,7 @@ func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 		_, err := peer.Ask(t.Context(), "busy", register.Message{To: 2, Phase: register.Look})
 		slow <- err
 	}()
+	<-blocked
 	if _, err := peer.Ask(t.Context(), "k", register.Message{To: 2, Phase: register.Look}); err != nil {
 		t.Error(err)
 	}

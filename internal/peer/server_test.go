@@ -284,7 +284,7 @@ func TestShutdownWaitsForTransfers(t *testing.T) {
 	}
 	defer body.Close()
 	release, staged := make(chan struct{}), make(chan error, 1)
-	source := &patternReader{length: 8 * mebibyte, blockAt: mebibyte, release: release}
+	source := &patternReader{length: 3 * wideWindow, blockAt: 2 * wideWindow, release: release}
 	go func() {
 		v, err := peer.Stage(t.Context(), stampAt(1, 1), source, -1)
 		if err == nil && v.Length != source.length {
@@ -293,8 +293,8 @@ func TestShutdownWaitsForTransfers(t *testing.T) {
 		staged <- err
 	}()
 	poll.Until(t, testTimeout, func() error {
-		if source.offset.Load() < mebibyte {
-			return errors.New("the upload has not reached 1 MiB")
+		if source.offset.Load() < source.blockAt { // more than can be in flight, so the server has admitted the upload
+			return errors.New("the upload has not reached its pause")
 		}
 		return nil
 	})

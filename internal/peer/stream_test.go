@@ -178,7 +178,7 @@ func TestFailedBodyEndsStaging(t *testing.T) {
 	}
 	for _, fault := range []error{errOther, io.ErrUnexpectedEOF} {
 		// The body exceeds what can be in flight, so the server starts reading before the body fails.
-		_, err := peer.Stage(t.Context(), stampAt(1, 1), &patternReader{length: 4 * mebibyte, finalErr: fault}, -1)
+		_, err := peer.Stage(t.Context(), stampAt(1, 1), &patternReader{length: 2 * wideWindow, finalErr: fault}, -1)
 		if !errors.Is(err, fault) {
 			t.Errorf("Stage returned %v, want the injected error", err)
 		}
@@ -198,8 +198,8 @@ func TestRefusedStagingStopsReadingBody(t *testing.T) {
 	if _, err := peer.Stage(t.Context(), stampAt(1, 1), body, body.length); !errors.Is(err, register.ErrFull) {
 		t.Errorf("Stage returned %v, want the injected error", err)
 	}
-	if bytesRead := body.offset.Load(); bytesRead > 8*mebibyte {
-		t.Errorf("%d bytes of a refused value were read, want at most 8 MiB", bytesRead)
+	if bytesRead := body.offset.Load(); bytesRead > wideWindow+2*streamWindow {
+		t.Errorf("%d bytes of a refused value were read, want at most about one wide window", bytesRead)
 	}
 }
 
