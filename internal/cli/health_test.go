@@ -46,16 +46,9 @@ func TestHealthReportsWhetherTheNodeServes(t *testing.T) {
 }
 
 func TestHealthReportsThatNoNodeRuns(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	l.Close()
-	_, port, _ := net.SplitHostPort(address)
 	var stdout, stderr strings.Builder
-	code := Run(t.Context(), Build{}, []string{"health", "-port", port}, nil, nil, &stdout, &stderr)
-	if want := "estorajed: no node answers on " + address + ": "; code != exitFailure || stdout.Len() > 0 || !strings.HasPrefix(stderr.String(), want) {
+	code := Run(t.Context(), Build{}, []string{"health", "-port", "1"}, nil, nil, &stdout, &stderr)
+	if want := "estorajed: no node answers on 127.0.0.1:1: "; code != exitFailure || stdout.Len() > 0 || !strings.HasPrefix(stderr.String(), want) {
 		t.Errorf("exit code %d, stdout %q, stderr %q; want %d and %q", code, stdout.String(), stderr.String(), exitFailure, want)
 	}
 }

@@ -111,8 +111,6 @@ func TestAnyKeyArrivesUnchanged(t *testing.T) {
 }
 
 func TestErrorsHaveTypes(t *testing.T) {
-	closed := httptest.NewServer(nil)
-	closed.Close()
 	untrusted := httptest.NewUnstartedServer(nil)
 	untrusted.Config.ErrorLog = log.New(io.Discard, "", 0)
 	untrusted.StartTLS()
@@ -122,7 +120,7 @@ func TestErrorsHaveTypes(t *testing.T) {
 		{"a redirect is not followed", serve(t, respond(302, "")), "status 302", "is not estorajed (302 Found)"},
 		{"another service", serve(t, respond(200, "<html>")), "protocol", "is not estorajed (200 OK)"},
 		{"another JSON service", serve(t, respond(200, "{}")), "protocol", "is not estorajed (200 OK)"},
-		{"nobody listens", closed.URL, "not sent", "no node answers on 127.0.0.1:"},
+		{"nobody listens", "http://127.0.0.1:1", "not sent", "no node answers on 127.0.0.1:1"},
 		{"an unknown CA", untrusted.URL, "not sent", "is not trusted"},
 		{"TLS to a plain port", strings.Replace(serve(t, respond(200, "")), "http", "https", 1), "not sent", "does not speak TLS"},
 		{"a hang-up", serve(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), "perhaps sent", "no node answers"},

@@ -3,7 +3,6 @@ package observe_test
 import (
 	"bytes"
 	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -236,13 +235,8 @@ func TestUnsampledRequestsExportNoSpans(t *testing.T) {
 }
 
 func TestDeadCollectorDoesNotAffectRequests(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close()
 	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "200") // a refused batch is retried until this timeout
-	s := newTestNode(t, "http://"+l.Addr().String(), 1)
+	s := newTestNode(t, "http://127.0.0.1:1", 1)
 	for i := range 100 {
 		if got := s.do(t, "PUT", fmt.Sprintf("/k%d", i), "value"); got.status != http.StatusCreated {
 			t.Fatalf("status %d: %s", got.status, got.body)

@@ -147,15 +147,10 @@ func TestInvalidVariablesAreLoggedAndIgnored(t *testing.T) {
 }
 
 func TestTimedUnreachableCollectorDelaysNoSpan(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close() // nobody listens there any more
 	m, log := NewMetrics(nil), &lockedBuffer{}
 	logger := hclog.New(&hclog.LoggerOptions{Output: log})
 	shortRetries := env{"OTEL_BSP_EXPORT_TIMEOUT": "200"} // a refused batch is retried until this timeout
-	tracer, err := NewTracer(t.Context(), TraceConfig{Endpoint: l.Addr().String(), Sample: 1, Getenv: shortRetries.get}, m, logger)
+	tracer, err := NewTracer(t.Context(), TraceConfig{Endpoint: "127.0.0.1:1", Sample: 1, Getenv: shortRetries.get}, m, logger)
 	if err != nil {
 		t.Fatal(err)
 	}
