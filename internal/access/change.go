@@ -24,9 +24,12 @@ var errChanged = errors.New("the policy has changed since it was read")
 // Replace makes next the policy, provided that the present one has this serial. See policy.Policy.Succeed.
 func (h *Holder) Replace(ctx context.Context, by string, serial uint64, next *policy.Policy, revive bool) (apitypes.Spread, error) {
 	var leftOut []string
-	spread, err := h.change(ctx, by, func(held *heldPolicy, _ []Member) (_ string, err error) {
+	spread, err := h.change(ctx, by, func(held *heldPolicy, members []Member) (_ string, err error) {
 		if !held.Held() || held.Serial != serial {
 			return "", errChanged
+		}
+		if i := slices.IndexFunc(members, func(m Member) bool { return m.Level < release.Restoring }); i >= 0 && next.Restoring {
+			return "", fmt.Errorf("%s runs an older release, which cannot keep clients out: upgrade it", members[i].Name)
 		}
 		p := *next
 		if leftOut, err = p.Succeed(held.policy, revive); err != nil {

@@ -153,6 +153,12 @@ func (h *Holder) Current() (policy.Record, *policy.Policy) {
 // Held reports whether the cluster holds the tokens and rules.
 func (h *Holder) Held() bool { return h.inForce.Load().Held() }
 
+// Restoring returns that field of the policy in force.
+func (h *Holder) Restoring() bool {
+	p := h.inForce.Load().policy
+	return p != nil && p.Restoring
+}
+
 // IsLost reports whether the node has yet to learn the policy that its disk has lost.
 func (h *Holder) IsLost() bool { return h.Serial() == policy.LostSerial }
 

@@ -91,15 +91,18 @@ type Config struct {
 	TLS       *tls.Config
 	PlainText bool // also accept plain HTTP on the TLS port
 
-	CutOff   func() string // see apitypes.Result.CutOff; may be nil
-	Isolated func() string // why a balancer should prefer other nodes, or ""; may be nil
+	CutOff   func() string            // see apitypes.Result.CutOff; may be nil
+	Isolated func() string            // why a balancer should prefer other nodes, or ""; may be nil
+	Without  func(node string) string // see apitypes.Result.Without; may be nil
 
 	Tokens      *token.Tokens // clients' permissions; nil allows everything without a token
 	OpenMetrics bool          // leave /metrics open to clients without a token
 	// Admit holds a request until the node knows the cluster's present tokens and rules, or refuses it.
-	Admit   func(context.Context) error
-	Policy  Policy  // implements /_policy
-	Inviter Inviter // implements /_invite and /_join
+	Admit     func(context.Context) error
+	Policy    Policy                                       // implements /_policy
+	Inviter   Inviter                                      // implements /_invite and /_join
+	Restoring func() bool                                  // see policy.Policy.Restoring; may be nil
+	Record    func(context.Context, apitypes.Record) error // implements /_upkeep
 
 	ClientCertificates bool     // TLS asks clients for a certificate, so a browser may be logged in without a token
 	AllowOrigins       []string // the foreign origins whose pages may use the API; see security.ParseOrigins

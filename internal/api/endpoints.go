@@ -34,6 +34,9 @@ func (x *exchange) ready() error {
 		}
 	}
 	resp := map[string]string{"status": "ready"}
+	if node := x.request.URL.Query().Get("without"); node != "" && x.server.config.Without != nil {
+		resp["without"] = x.server.config.Without(node)
+	}
 	if problem := x.server.config.Problem(); problem != "" {
 		resp["trouble"] = problem
 		if cutOff := x.server.config.CutOff; cutOff != nil && cutOff() != "" {

@@ -71,7 +71,9 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, row *route, k ke
 	}
 	err := x.checkOrigin()
 	if admit := s.config.Admit; err == nil && admit != nil && !row.describesNode() && (row.pattern != commandPattern || s.config.Policy.Held()) {
-		err = admit(x.ctx)
+		if err = admit(x.ctx); err == nil {
+			err = x.refuseWhileRestoring()
+		}
 	}
 	if x.grantedAt = s.revocations.changes.Load(); err == nil {
 		err = row.grant(x)

@@ -60,7 +60,8 @@ func routes() []route {
 		{pattern: routePolicy, methods: get, grant: policyToken, limit: noLimit, label: routeCommand, handle: (*exchange).getPolicy},
 		{pattern: routePolicy, methods: []string{http.MethodPut, http.MethodPost, http.MethodDelete}, grant: policyToken, limit: noLimit, label: routeCommand, handle: (*exchange).changePolicy},
 		{pattern: "/_invite", methods: []string{http.MethodPost}, grant: nodeToken, limit: noLimit, label: routeCommand, handle: (*exchange).invite},
-		{pattern: "/_join", methods: []string{http.MethodPost}, grant: public, limit: noLimit, label: routeCommand, handle: (*exchange).join}, // the body has an invitation
+		{pattern: "/_join", methods: []string{http.MethodPost}, grant: public, limit: noLimit, label: routeCommand, handle: (*exchange).join},       // the body has an invitation
+		{pattern: "/_upkeep", methods: []string{http.MethodPost}, grant: anyToken, limit: noLimit, label: routeCommand, handle: (*exchange).record}, // the body decides which scope it takes
 		{pattern: "/_cluster_status", methods: get, grant: anyToken, limit: noLimit, label: "/_cluster_status", handle: (*exchange).clusterStatus},
 
 		// The page's files hold no data, and a browser can send a token only after it has loaded them.

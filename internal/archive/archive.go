@@ -14,6 +14,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -44,11 +45,19 @@ type Job struct {
 	Progress    Progress
 	// Within is set if the backup's export had a token that could read only some of the keys. It has their prefixes.
 	Within []tarfile.Text
+	Origin Origin // of the backup that was read
 
 	mu       sync.Mutex      // serializes Problem, Note, Changed and Remark
 	noted    map[string]bool // see noteMatch
 	siblings []string
 	doubted  atomic.Bool // the user was told what older nodes cannot promise
+}
+
+// An Origin says which export has made a backup. It is zero for an archive of ordinary files.
+type Origin struct {
+	Cluster  string
+	Time     time.Time
+	Selected bool // the export had only some prefixes or keys; exceptions do not count
 }
 
 // Progress counts what a job has done. It may be read while the job runs.

@@ -30,6 +30,7 @@ type extent struct {
 	within        []tarfile.Text // see Job.Within
 	selection     tarfile.Selection
 	mayLackKeys   bool
+	origin        Origin
 }
 
 // isWithin reports whether a token that is confined to the prefixes may read k. Without prefixes it is not confined.
@@ -41,7 +42,9 @@ func extentOf(begin *tarfile.Begin, end tarfile.End) extent {
 	if begin == nil {
 		return extent{}
 	}
-	return extent{exported: true, prefix: string(begin.Prefix), after: string(begin.After), within: begin.Within, selection: begin.Selection, mayLackKeys: end.MayLackKeys}
+	s := begin.Selection
+	selected := begin.Prefix != "" || begin.After != "" || begin.Within != nil || len(s.Prefixes)+len(s.Keys) > 0
+	return extent{origin: Origin{begin.Cluster, begin.Time, selected}, exported: true, prefix: string(begin.Prefix), after: string(begin.After), within: begin.Within, selection: begin.Selection, mayLackKeys: end.MayLackKeys}
 }
 
 // An unfitError says why one member cannot be a key. The other members are not affected.

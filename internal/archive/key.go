@@ -31,7 +31,7 @@ func (j *Job) Get(ctx context.Context, k string, cond client.Condition, use func
 
 // GetFile writes a key's value to a file. If it fails, the file stays as it was.
 func (j *Job) GetFile(ctx context.Context, k string, cond client.Condition, path string) error {
-	file, err := newReplacement(path)
+	file, err := newReplacement(path, 0o666)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/estorajed/estorajed/internal/atomicfile"
 )
 
 const mayWrite = 2 // W_OK of access(2)
@@ -21,14 +23,13 @@ type replacement struct {
 }
 
 // newReplacement follows a symbolic link, and keeps the mode of a file that exists. It keeps the owner if it may.
-func newReplacement(path string) (*replacement, error) {
+func newReplacement(path string, mode fs.FileMode) (*replacement, error) {
 	r := &replacement{path: path}
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		r.path = target
 	} else if _, err := os.Readlink(path); err == nil {
 		return nil, fmt.Errorf("cannot write %s: it is a symbolic link to a file that does not exist", path)
 	}
-	mode := fs.FileMode(0o666)
 	old, err := os.Stat(r.path)
 	if err == nil {
 		if err := syscall.Access(r.path, mayWrite); err != nil { // a rename would ignore the file's protection
@@ -48,6 +49,25 @@ func newReplacement(path string) (*replacement, error) {
 		_ = r.file.Chmod(old.Mode().Perm())
 	}
 	return r, nil
+}
+
+// ReplaceFile gives a file what write produces. If that fails, the file stays as it was. A new file gets this mode.
+func ReplaceFile(path string, mode fs.FileMode, write func(io.Writer) error) error {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("cannot write %s: it is not a regular file", path)
+	}
+	r, err := newReplacement(path, mode)
+	if err != nil {
+		return err
+	}
+	defer r.discard()
+	if err := write(r.file); err != nil {
+		return err
+	}
+	if err := r.commit(); err != nil {
+		return err
+	}
+	return atomicfile.SyncFolder(filepath.Dir(r.path))
 }
 
 // fill replaces what an earlier call has written.

@@ -55,7 +55,7 @@ type event struct {
 }
 
 func (s *scan) run(ctx context.Context, b Backup) error {
-	s.job.Within = b.covers().within
+	s.job.Within, s.job.Origin = b.covers().within, b.covers().origin
 	if t, isTar := b.(*Tar); isTar && !b.covers().exported {
 		t.reader.CodePage, s.guesses = s.job.CodePage, map[string]bool{}
 		s.history = newSorter(func(e *event) string {

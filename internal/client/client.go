@@ -24,8 +24,9 @@ type Config struct {
 	TLS   *tls.Config // for https; nil trusts the system's CAs
 	Token string      // empty if the server needs none
 	// Renew, if set, is asked for the token before each request. A node makes its own token anew at each start.
-	Renew func() string
-	Conns int // idle connections to keep for reuse; 0 means 2
+	Renew  func() string
+	Header http.Header // is added to each request
+	Conns  int         // idle connections to keep for reuse; 0 means 2
 	// Transport carries the requests instead of the network, as in a simulation. It is usually nil.
 	Transport http.RoundTripper
 }
@@ -44,6 +45,7 @@ type Client struct {
 	base    string // without a slash at the end
 	address string // host:port, for messages
 	token   func() string
+	header  http.Header
 	http    http.RoundTripper
 }
 
@@ -64,7 +66,7 @@ func New(c Config) Client {
 	if c.Renew == nil {
 		c.Renew = func() string { return c.Token }
 	}
-	return Client{base: strings.TrimRight(c.URL.String(), "/"), address: c.URL.Host, token: c.Renew, http: c.Transport}
+	return Client{base: strings.TrimRight(c.URL.String(), "/"), address: c.URL.Host, token: c.Renew, header: c.Header, http: c.Transport}
 }
 
 // URL returns the server's URL, without a slash at the end.
@@ -105,6 +107,7 @@ func (c Client) Do(ctx context.Context, r Request) (*http.Response, error) {
 	if c.Silence > 0 && req.Body != nil && req.Body != http.NoBody {
 		req.Body = upload{req.Body, w}
 	}
+	maps.Copy(req.Header, c.header)
 	maps.Copy(req.Header, r.Header)
 	token := c.token()
 	if token != "" {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"io"
@@ -80,6 +81,15 @@ func (c Client) Command(ctx context.Context, words []string, query url.Values) (
 	}
 	result, err := c.result(ctx, Request{Method: http.MethodPost, Path: path.String(), Query: query})
 	return result.Status, err
+}
+
+// Record tells the cluster of a backup or a certificate.
+func (c Client) Record(ctx context.Context, r apitypes.Record) error {
+	body, err := json.Marshal(r)
+	if err == nil {
+		_, err = c.result(ctx, Request{Method: http.MethodPost, Path: "/_upkeep", Body: bytes.NewReader(body)})
+	}
+	return err
 }
 
 func (c Client) result(ctx context.Context, r Request) (result apitypes.Result, err error) {

@@ -32,6 +32,8 @@ type introduction struct {
 	Name      string   `json:"name"`
 	Initial   []string `json:"initial"` // the voter's -initialCluster, as formatted by Config.addresses
 	MaxVoters int      `json:"max_voters"`
+	Directory string   `json:"directory,omitempty"` // its id
+	Policy    string   `json:"policy,omitempty"`    // Auto.PolicyDigest
 }
 
 // An etcdMember describes one voter. A running etcd serves its list of members at membersPath.
@@ -112,10 +114,14 @@ type bootstrap struct {
 }
 
 func openBootstrap(c Config, p ports) *bootstrap {
+	intro := introduction{Name: c.Name, Initial: c.addresses(), MaxVoters: c.Wanted.MaxVoters}
+	if c.Auto != nil {
+		intro.Directory, intro.Policy = c.Self.Directory, c.Auto.PolicyDigest
+	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+membersPath, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = io.WriteString(w, mustMarshal(introduction{c.Name, c.addresses(), c.Wanted.MaxVoters}))
+		_, _ = io.WriteString(w, mustMarshal(intro))
 	})
 	return serveUntilEtcdStarts(c, p, mux)
 }

@@ -25,7 +25,7 @@ func checkRefusal(t *testing.T, err error, want string) {
 func TestAnswersOfOtherVotersDecideBootstrap(t *testing.T) {
 	c := Config{Name: "a", Initial: initialNodes("a b c"), Wanted: Settings{MaxVoters: 5}}
 	introAnswer := func(change func(*introduction)) voterAnswer {
-		i := introduction{"b", Config{Initial: initialNodes("c b a")}.addresses(), 5}
+		i := introduction{Name: "b", Initial: Config{Initial: initialNodes("c b a")}.addresses(), MaxVoters: 5}
 		change(&i)
 		return voterAnswer{intro: &i}
 	}

@@ -30,8 +30,8 @@
 // An etcd watch reports later changes, but it may fall behind without failing. So the node repeats a full linearizable
 // read once per watchPeriod, and whenever the watch breaks.
 //
-// A guide to the files: this file has the API, and keys.go lists what etcd stores. form.go creates a cluster, and
-// watch.go watches it for changes. supervisor.go starts and restarts this node's etcd (server.go). alarms.go
+// A guide to the files: this file has the API, and keys.go lists what etcd stores. form.go creates a cluster, auto.go
+// decides whether to, and watch.go watches it for changes. supervisor.go starts and restarts this node's etcd (server.go). alarms.go
 // handles etcd's alarms. addresses.go and bridge.go let nodes find each other at new addresses.
 package cluster
 
@@ -67,6 +67,7 @@ type Config struct {
 	HashCheckPeriod time.Duration     // how often etcd compares the hashes of its latest compaction; 0 selects the default
 	Initial         []Initial         // all nodes of the new cluster; empty for a single node
 	Join            bool              // on the first start, join the existing cluster of the nodes in Initial
+	Auto            *Auto             // unless it is nil, an empty node decides by itself what to do; see auto.go
 	// Wanted holds the settings that this node proposes or expects. Wanted.Cluster and Wanted.HashSeed come from the
 	// data directory. The other fields come from the flags.
 	Wanted     Settings
@@ -81,6 +82,8 @@ type Config struct {
 	OnSuperseded  func(error)            // this node must stop, as a rescue has replaced its etcd; may be nil
 	RejoinHint    string                 // see RejoinHint
 	Events        Events
+
+	formation string // makes the id of a new etcd unique; see auto.go
 }
 
 // Events holds callbacks for events of interest to operators. A nil func is not called. The calls come from many
@@ -137,6 +140,7 @@ type Cluster struct {
 	log        *zap.Logger                // logger for etcd's client
 	supervisor atomic.Pointer[supervisor] // nil: this node does not vote
 	bootstrap  *bootstrap                 // nil unless this node is a voter of a new cluster
+	survey     *survey                    // nil unless this node is empty, and has Config.Auto
 	announcer  *bootstrap                 // nil unless this node is a voter that has restarted
 	monitor    *voterMonitor
 	probes     guardProbes
@@ -157,6 +161,10 @@ type Cluster struct {
 func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if len(c.Initial) == 0 && c.StoredView == nil {
 		c.Initial = []Initial{{c.Name, c.Host, c.PeerPort}}
+	}
+	given, decides := c.Wanted, c.Auto != nil && c.StoredView == nil && !c.Join
+	if decides {
+		c.Wanted = c.Auto.founding(given)
 	}
 	if err := c.check(); err != nil {
 		return nil, err
@@ -180,14 +188,18 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 		cl.etcdFailed(fmt.Errorf("etcd's files are gone from %s: this node keeps running, but not as an etcd voter", c.Dir), 0)
 		return cl, nil
 	}
-	if !hasEtcdFiles && !isVoter {
+	if !hasEtcdFiles && !isVoter && !decides {
 		return cl, nil
 	}
 	ports, err := openPorts(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	cl.supervisor.Store(newSupervisor(cl, ports))
+	if !hasEtcdFiles && decides {
+		cl.survey = &survey{ports: ports, given: given}
+	} else {
+		cl.supervisor.Store(newSupervisor(cl, ports))
+	}
 	if !hasEtcdFiles {
 		cl.bootstrap = openBootstrap(c, ports)
 	} else if c.StoredView != nil {
@@ -236,6 +248,9 @@ func (c *Cluster) Stop() {
 	c.monitor.close()
 	c.bootstrap.close()
 	c.announcer.close()
+	if c.survey != nil {
+		c.survey.ports.close()
+	}
 	if sup := c.localEtcd(); sup != nil {
 		sup.stop()
 	}

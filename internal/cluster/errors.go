@@ -15,7 +15,8 @@ import (
 // to do. Trying again does not help.
 type RefusalError struct {
 	Reason  string
-	Removed bool // the node is no longer a member, so its data directory is of no use
+	Removed bool // the node is no longer a member
+	Spent   bool // etcd confirms that other nodes hold all its copies, so its data directory is of no use
 }
 
 func (e *RefusalError) Error() string { return e.Reason }

@@ -72,7 +72,7 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 	if !containsName(initialVoters, c.Name) { // the cluster exists already, and etcd knows its members
 		list = []string{self.Name + "=" + self.peerURL(useTLS)}
 	}
-	e.InitialCluster, e.InitialClusterToken = strings.Join(list, ","), clusterToken
+	e.InitialCluster, e.InitialClusterToken = strings.Join(list, ","), clusterToken+c.formation
 	if existingMembers != "" {
 		e.InitialCluster, e.ClusterState = existingMembers, embed.ClusterStateFlagExisting
 	}

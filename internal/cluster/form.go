@@ -21,7 +21,12 @@ import (
 // interrupted at any point, it is safe to call it again after a restart. Cluster.Waiting reports the progress. Errors:
 // ctx.Err(), *RefusalError, and any error that prevents the first start of this node's etcd.
 func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
-	if c.bootstrap != nil {
+	if c.survey != nil {
+		defer c.bootstrap.close()
+		if err := c.decide(ctx); err != nil {
+			return View{}, Member{}, err
+		}
+	} else if c.bootstrap != nil {
 		if err := c.meetVoters(ctx); err != nil {
 			return View{}, Member{}, err
 		}
@@ -50,6 +55,9 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 			c.setWaiting("")
 			return view, self, nil
 		case errors.As(err, &refusal):
+			return View{}, Member{}, err
+		}
+		if err := c.checkJoinedExists(ctx); err != nil {
 			return View{}, Member{}, err
 		}
 		if etcdErr != nil {
@@ -146,11 +154,15 @@ func (c *Cluster) propose(ctx context.Context, etcd *clientv3.Client, snap keySn
 	number := strconv.FormatUint(uint64(c.config.Self.Node), 10)
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	_, err = etcd.Txn(ctx).If(absent(settingsKey)).Then(
+	changes := []clientv3.Op{
 		clientv3.OpPut(settingsKey, mustMarshal(c.config.Wanted)),
 		clientv3.OpPut(initialKey, mustMarshal(names(c.config.Initial))),
 		clientv3.OpPut(numberKey, number),
-	).Commit()
+	}
+	if c.config.Auto != nil {
+		changes = append(changes, clientv3.OpPut(policyKey, string(c.config.Auto.Policy)))
+	}
+	_, err = etcd.Txn(ctx).If(absent(settingsKey)).Then(changes...).Commit()
 	return true, err // if another node proposed first, that node's settings apply
 }
 
@@ -210,6 +222,10 @@ func (c *Cluster) checkJoinTarget(snap keySnapshot) error {
 			return nil
 		}
 		registered = append(registered, m.Name)
+	}
+	if snap[tableKey] == nil { // the listed nodes may be about to register
+		c.setWaiting("waiting for %s to form the cluster that this node joins", strings.Join(names(c.voters), ", "))
+		return errWaiting
 	}
 	return refuse("the cluster at the addresses in -initialCluster has the nodes %s, but -initialCluster names none of them: correct the names, or the addresses", strings.Join(registered, ", "))
 }

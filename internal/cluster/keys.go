@@ -33,6 +33,7 @@ const (
 	candidateKey = agreedPrefix + "candidate" // JSON of candidate: the node chosen as the next voter
 	rescueKey    = agreedPrefix + "rescue"    // JSON of View.Rescue
 	policyKey    = agreedPrefix + "policy"    // JSON of policy.Record
+	upkeepKey    = agreedPrefix + "upkeep"    // JSON of View.Upkeep
 	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: Member.Start
 	disarmedKey  = prefix + "disarmed"        // empty; written after an alarm, to get a new revision
 	defragKey    = prefix + "defragmenting"   // name of the voter that is defragmenting; on that voter's lease
@@ -137,6 +138,9 @@ func (snap keySnapshot) view() (v View, err error) {
 	}
 	if snap[rescueKey] != nil && err == nil {
 		err = snap.decode(rescueKey, &v.Rescue)
+	}
+	if snap[upkeepKey] != nil && err == nil {
+		err = snap.decode(upkeepKey, &v.Upkeep)
 	}
 	return v, err
 }

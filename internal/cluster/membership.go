@@ -51,12 +51,20 @@ func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client,
 	if err != nil {
 		return err
 	}
-	if _, loss := view.dropCopies(predecessor.Node); !loss.None() {
+	if _, loss := view.dropCopies(predecessor.Node); !loss.None() && c.config.Auto != nil {
+		c.setWaiting("waiting to replace the previous %s, because without it %s: mount this node's old disk; if that is gone, accept the loss: estorajed forget %[1]s", predecessor.Name, loss)
+		return errWaiting
+	} else if !loss.None() {
 		return refuse("%s cannot be replaced yet: %s; restore its data directory or, if the directory is gone, accept the loss first: estorajed forget %s", predecessor.Name, loss, predecessor.Name)
 	}
 	delete(intent.Nodes, predecessor.Name) // do not inherit the operator's requests: drain, remove or weight
 	if err := c.checkLeaseExpired(ctx, etcd, predecessor.Name); err != nil {
 		return err
+	}
+	if c.config.Auto != nil {
+		if err := c.awaitCopies(ctx, view.Members, predecessor); err != nil {
+			return err
+		}
 	}
 	conditions = append(append(conditions, absent(alivePrefix+predecessor.Name)), snap.unchanged(tableKey, intentKey, expelledKey)...)
 	view.expel(predecessor)
@@ -179,19 +187,24 @@ func (c *Cluster) checkMembership(snap keySnapshot) error {
 		}
 	}
 	m, kv, err := snap.member(c.config.Name)
-	switch {
-	case err != nil:
+	if err != nil || kv != nil && m.Directory == c.config.Self.Directory {
 		return err
-	case kv == nil:
-		return removedError("%s was removed from the cluster, and the other nodes have its keys; to let it join again, %s", c.config.Name, c.config.RejoinHint)
-	case m.Directory != c.config.Self.Directory:
-		return removedError("another node has taken the place of %s, and this data directory is not needed any more", c.config.Name)
 	}
-	return nil
-}
-
-func removedError(format string, args ...any) error {
-	return &RefusalError{Reason: fmt.Sprintf(format, args...), Removed: true}
+	view, err := snap.view()
+	if err != nil {
+		return err
+	}
+	refusal := &RefusalError{Removed: true}
+	switch name := c.config.Name; {
+	case view.Table.HasNode(c.config.Self.Node), kv != nil && slices.ContainsFunc(view.Table.Sets, func(s ring.Set) bool { return s.Joins(m.Node) }):
+		refusal.Reason = fmt.Sprintf("another node has taken the place of %s, but does not have all its copies yet; nothing was erased: "+
+			"keep this data directory until 'estorajed status' shows that no copy is missing; to join again, %s", name, c.config.RejoinHint)
+	case kv == nil:
+		refusal.Spent, refusal.Reason = true, fmt.Sprintf("%s was removed from the cluster, and the other nodes have its keys; to let it join again, %s", name, c.config.RejoinHint)
+	default:
+		refusal.Spent, refusal.Reason = true, fmt.Sprintf("another node has taken the place of %s, and this data directory is not needed any more", name)
+	}
+	return refusal
 }
 
 // Latest reads the current view from etcd, and can be called before Run. A node calls Latest after downtime, because

@@ -164,6 +164,7 @@ func putView(ctx context.Context, client *clientv3.Client, name, selfID string, 
 		clientv3.OpPut(settingsKey, mustMarshal(v.Settings)), clientv3.OpPut(initialKey, mustMarshal(founders)), clientv3.OpPut(tableKey, string(table)),
 		clientv3.OpPut(numberKey, strconv.FormatUint(uint64(maxNode)+RescueGap, 10)), clientv3.OpPut(formerKey, mustMarshal(v.Former)),
 		clientv3.OpPut(rescuedKey, mustMarshal(v.Table.Epoch)), clientv3.OpPut(rescueKey, mustMarshal(v.Rescue)),
+		clientv3.OpPut(upkeepKey, mustMarshal(v.Upkeep)),
 	}
 	changes = append(changes, v.putExpelled()...)
 	for _, m := range v.Members {

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/estorajed/estorajed/internal/ring"
@@ -25,6 +27,7 @@ type View struct {
 	// cluster did not choose to shrink, so their copies count as missing until other nodes hold them.
 	Forgotten []string
 	Rescue    RescueID // of the latest rescue; zero if there was none
+	Upkeep    apitypes.Upkeep
 }
 
 // A RescueID tells the etcd that a rescue has made from all others.
@@ -87,6 +90,7 @@ type viewJSON struct {
 	Names     map[ring.NodeID]string `json:"names,omitempty"`
 	Forgotten []string               `json:"forgotten,omitempty"`
 	Rescue    RescueID               `json:"rescue,omitzero"`
+	Upkeep    apitypes.Upkeep        `json:"upkeep,omitzero"`
 }
 
 func (v *View) MarshalJSON() ([]byte, error) {
@@ -94,7 +98,7 @@ func (v *View) MarshalJSON() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(viewJSON{v.Settings, v.Members, table, v.TableRevision, v.Former, v.Expelled, v.Names, v.Forgotten, v.Rescue})
+	return json.Marshal(viewJSON{v.Settings, v.Members, table, v.TableRevision, v.Former, v.Expelled, v.Names, v.Forgotten, v.Rescue, v.Upkeep})
 }
 
 func (v *View) UnmarshalJSON(text []byte) error {
@@ -103,6 +107,6 @@ func (v *View) UnmarshalJSON(text []byte) error {
 		return err
 	}
 	table, err := ring.Decode(t.Table)
-	*v = View{t.Settings, t.Members, table, t.Revision, t.Former, t.Expelled, t.Names, t.Forgotten, t.Rescue}
+	*v = View{t.Settings, t.Members, table, t.Revision, t.Former, t.Expelled, t.Names, t.Forgotten, t.Rescue, t.Upkeep}
 	return err
 }

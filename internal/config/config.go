@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/rules"
@@ -46,7 +47,10 @@ type Config struct {
 	OTLPEndpoint string // empty if not configured
 
 	InitialCluster []Member
-	Add            bool // join a running cluster
+	Add            bool   // join a running cluster
+	Secret         string // the file from 'estorajed secret'; may be empty
+	AwaitRestore   bool
+	Unlisted       bool // with Secret, -initialCluster did not name this node, so it has been added to InitialCluster
 	PeerPort       int
 	AdminPort      int // 0 if admin commands are disabled
 	EtcdClientPort int
@@ -87,6 +91,8 @@ type Sources struct {
 	Installed []string
 	// File is read if no other file is.
 	File string
+	// ForSetup leaves -initialCluster unchecked against the name and the ports, as init and join are about to write it.
+	ForSetup bool
 }
 
 // Parse builds a Config from the command line, the environment and an optional configuration file. The command line
@@ -118,6 +124,9 @@ func Parse(from Sources) (Config, error) {
 		if f.Name != "dataPath" { // a folder name may start or end with spaces or quotes; see withDataPath
 			s.Text = TrimValue(s.Text)
 		}
+		if f.Name == "secret" && (strings.Contains(s.Text, "esto_admin_") || strings.Contains(s.Text, "-----BEGIN")) {
+			return Config{}, errors.New("-secret takes the name of a file, not what is in it") // WrapError would log the secret
+		}
 		if err := f.Set(&c, s.Text); err != nil {
 			return Config{}, s.WrapError(err)
 		}
@@ -127,7 +136,7 @@ func Parse(from Sources) (Config, error) {
 	if err := c.check(); err != nil {
 		return Config{}, err
 	}
-	if c.Name != "" { // if the name is not known yet, WithName calls applyInitialCluster later
+	if c.Name != "" && !from.ForSetup { // if the name is not known yet, WithName calls applyInitialCluster later
 		if err := c.applyInitialCluster(); err != nil {
 			return Config{}, err
 		}
@@ -175,6 +184,9 @@ func (c *Config) derive() {
 		}
 		bind.Text = cmp.Or(c.Bind, "*")
 	}
+	if c.Secret != "" {
+		c.applySecret()
+	}
 }
 
 // check finds conflicts between flags.
@@ -185,7 +197,7 @@ func (c Config) check() error {
 	if err := c.Rules.Check(); err != nil {
 		return c.Setting("quota").WrapError(err)
 	}
-	return c.checkAdd()
+	return cmp.Or(c.checkSecret(), c.checkAdd())
 }
 
 func (c Config) checkPorts() error {

@@ -243,6 +243,16 @@ func FlagGroups() []FlagGroup {
 				fieldSetter(parseMembers, func(c *Config) *[]Member { return &c.InitialCluster }),
 			},
 			{
+				"secret", "FILE", "", "none",
+				"file from 'estorajed secret'; it turns on TLS and tokens, and an empty node forms or joins its cluster by itself",
+				fieldSetter(optional(parseFileName), func(c *Config) *string { return &c.Secret }),
+			},
+			{
+				"await-restore", "", "false", "",
+				"with -secret: a cluster that forms answers 503 until 'estorajed recover' has loaded a backup; safe to leave set afterwards",
+				fieldSetter(parseBool, func(c *Config) *bool { return &c.AwaitRestore }),
+			},
+			{
 				"add", "", "false", "",
 				"join the running cluster in -initialCluster and adopt its fixed settings; safe to leave set afterwards",
 				fieldSetter(parseBool, func(c *Config) *bool { return &c.Add }),

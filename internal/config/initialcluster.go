@@ -86,6 +86,11 @@ func (c *Config) applyInitialCluster() error {
 	if len(c.InitialCluster) == 0 {
 		return nil
 	}
+	if c.Secret != "" && c.Self().Name == "" {
+		if err := c.addSelf(); err != nil {
+			return err
+		}
+	}
 	self := c.Self()
 	if self.Name == "" {
 		return c.Setting("initialCluster").WrapError(fmt.Errorf("does not name this node, %q: add it to the list, or set -name to this node's name in the list", c.Name))
@@ -114,7 +119,9 @@ func (c Config) Self() (self Member) {
 }
 
 // UsesPeerTLS reports whether nodes speak TLS with each other.
-func (c Config) UsesPeerTLS() bool { return len(c.InitialCluster) > 0 && c.InitialCluster[0].TLS }
+func (c Config) UsesPeerTLS() bool {
+	return c.Secret != "" || len(c.InitialCluster) > 0 && c.InitialCluster[0].TLS
+}
 
 // checkAdd refuses -add unless -initialCluster names another node.
 func (c Config) checkAdd() error {
@@ -124,10 +131,10 @@ func (c Config) checkAdd() error {
 	return c.Setting("add").WrapError(errors.New("-initialCluster must list this node and at least one node of the cluster to join"))
 }
 
-// ClusterSetting returns the value to use for a cluster-wide flag, such as -replicas. If the node joins with -add and
+// ClusterSetting returns the value to use for a cluster-wide flag, such as -replicas. If the node may join a cluster and
 // the flag is not set, the result is 0, which means "adopt the cluster's value".
 func (c Config) ClusterSetting(name string, value int) int {
-	if c.Add && c.Setting(name).rank == rankDefault {
+	if (c.Add || c.Secret != "") && c.Setting(name).rank == rankDefault {
 		return 0
 	}
 	return value

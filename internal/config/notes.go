@@ -51,6 +51,9 @@ func (c Config) Notes(getenv func(string) string) (list []Note) {
 	if c.TokenFile == "" && changed("public") {
 		note("public", "it has no effect without -token-file: everybody may read and write all keys")
 	}
+	if c.Unlisted {
+		note("initialCluster", "it does not name this node, "+c.Name+", so this node can only join a cluster that runs")
+	}
 	if c.Certificates == "" && changed("tls") {
 		note("tls", "it has no effect without -certs")
 	}

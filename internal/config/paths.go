@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// WithPaths returns c with the paths of its data directory, its certificates and its token file expanded.
+// WithPaths returns c with the paths of its data directory, its certificates, its token file and its secret expanded.
 func (c Config) WithPaths(getenv func(string) string) (Config, error) {
 	c, err := c.withDataPath(getenv)
 	if err != nil {
 		return c, err
 	}
-	for name, path := range map[string]*string{"token-file": &c.TokenFile, "certs": &c.Certificates} {
+	for name, path := range map[string]*string{"token-file": &c.TokenFile, "certs": &c.Certificates, "secret": &c.Secret} {
 		if *path == "" {
 			continue
 		}

@@ -59,7 +59,7 @@ func (n *Node) initObserver() {
 	n.observer.RegisterStatus(observe.Status{
 		Node: n.fitness, Verdict: n.assessment, CertExpiry: n.certificateExpires, Connections: n.connections,
 		TokensRefused: func() bool { return n.tokenProblem() != "" }, EndingTokens: n.config.Tokens.Ending, PolicySerial: n.policy.Serial,
-		Faults: n.faults, Usage: n.observer.UsageTotals,
+		Faults: n.faults, Usage: n.observer.UsageTotals, Upkeep: n.upkeep,
 	})
 }
 
@@ -86,6 +86,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
 		Status:   func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
 		StatusOf: n.statusOf, Policy: n.policy, Inviter: n.newInviter(),
+		Restoring: n.policy.Restoring, Record: n.record, Without: n.without,
 		Admit: n.admit, Top: n.top, TokenUses: n.tokenUses, BugReport: n.bugReport,
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/health"
+
 	"github.com/estorajed/estorajed/internal/admin"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/exclusive"
@@ -129,10 +131,11 @@ func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	if copies > 0 {
 		msg += fmt.Sprintf("; each key then has %d copies", copies)
 	}
+	msg = health.Join(msg+c.progressHint(), c.backupWarning(node))
 	if down, _ := c.othersDown(c.view.Load(), nil); slices.Contains(down, node) {
-		return msg + c.progressHint() + c.diskWarning(node), nil
+		msg += c.diskWarning(node)
 	}
-	return msg + c.progressHint(), nil
+	return msg, nil
 }
 
 // diskWarning is appended to the answer when dead nodes leave a cluster that has TLS. They cannot erase their keys.

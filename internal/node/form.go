@@ -55,7 +55,12 @@ func (n *Node) checkInitialCluster(view *cluster.View) error {
 		}
 	}
 	given := len(n.config.InitialCluster)
+	dropNonMembers := func() {
+		n.config.InitialCluster = slices.DeleteFunc(slices.Clone(n.config.InitialCluster), func(i cluster.Initial) bool { return !isMember(i.Name) })
+	}
 	switch nonMemberNames := strings.Join(nonMembers, ", "); {
+	case len(nonMembers) > 0 && n.config.Auto != nil && (len(peers) > 0 || len(view.Members) == 1): // they join by themselves
+		dropNonMembers()
 	case len(nonMembers) > 0 && len(view.Members) == 1 && n.config.Add:
 		return n.config.Directory.Errorf("belongs to a single-node cluster, so it cannot join %s: give an empty directory (-dataPath); to keep the stored keys, copy them from the old cluster to the new one with curl", nonMemberNames)
 	case len(nonMembers) > 0 && len(view.Members) == 1:
@@ -69,7 +74,7 @@ func (n *Node) checkInitialCluster(view *cluster.View) error {
 		)
 	case len(nonMembers) > 0:
 		n.logger.Warn("-initialCluster names nodes that are not members; the membership is unchanged; to add those nodes, start them with -add", "strangers", nonMemberNames, "members", memberNames(view.Members))
-		n.config.InitialCluster = slices.DeleteFunc(slices.Clone(n.config.InitialCluster), func(i cluster.Initial) bool { return !isMember(i.Name) })
+		dropNonMembers()
 	case given > 0 && given < len(view.Members) && !n.identity.HasPolicy(): // after init and join, nobody edits the list
 		n.logger.Warn("-initialCluster names fewer nodes than the cluster has; this node uses the members stored in its data directory", "given", given, "members", len(view.Members))
 	}
@@ -90,7 +95,7 @@ func (n *Node) clusterConfig(view *cluster.View) cluster.Config {
 	c, s := n.config, n.config.Settings
 	return cluster.Config{
 		Network: c.Network, Name: s.Name, Dir: filepath.Join(c.Directory.Path, datadir.EtcdFolder), Bind: c.Bind, Host: c.Host, ClientPort: c.EtcdClientPort, PeerPort: c.EtcdPeerPort,
-		Initial: c.InitialCluster, Join: c.Add, StoredView: view, CheckDatabase: c.CheckDatabase, Certificates: c.Certificates,
+		Initial: c.InitialCluster, Join: c.Add, Auto: c.Auto, StoredView: view, CheckDatabase: c.CheckDatabase, Certificates: c.Certificates,
 		Wanted: cluster.Settings{
 			Cluster: n.identity.Cluster, HashSeed: n.identity.HashSeed,
 			Partitions: s.Partitions, Replicas: s.Replicas, MaxVoters: s.MaxVoters,

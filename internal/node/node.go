@@ -70,6 +70,7 @@ type Config struct {
 	EtcdPeerPort   int
 	InitialCluster []cluster.Initial // nil for a single-node cluster
 	Add            bool              // on the first start, join the existing cluster that InitialCluster names
+	Auto           *cluster.Auto     // with -secret, and without -add; else nil
 	Zone           string            // may be ""
 	Weight         float64
 	DrainDelay     time.Duration // time between reporting "not ready" and closing the listener

@@ -33,7 +33,7 @@ func (n *Node) now() time.Time {
 func (n *Node) watchTokenFile(ctx context.Context) error {
 	tokens := n.config.Tokens
 	if tokens.OfFile() == nil {
-		if n.config.RequireTokens && !n.policy.Held() {
+		if n.config.RequireTokens && !n.policy.Held() && (n.config.Auto == nil || n.parts.Load() != nil) {
 			n.logger.Warn("this node needs tokens, but has neither a policy nor a token file, so only root can use it",
 				"hint", "if its data directory was lost or is not mounted, stop it; to go on with this one, run 'sudo estorajed policy adopt'; only -require-tokens=false opens it")
 		}

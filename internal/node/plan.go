@@ -59,7 +59,11 @@ func (c commands) Plan(_ context.Context, change, node string, weight float64) (
 		least := rebalance.MinDuration(moves, len(target.Sets))
 		return max(idle, least), max(busy, least)
 	})
-	return health.Join(fmt.Sprintf("%s %s would %s", change, node, forecast), health.ZoneRisk(target, members), "nothing was changed"), nil
+	warning := ""
+	if change == "remove" {
+		warning = c.backupWarning(node)
+	}
+	return health.Join(fmt.Sprintf("%s %s would %s", change, node, forecast), health.ZoneRisk(target, members), warning, "nothing was changed"), nil
 }
 
 // PlanStop answers whether a node may be stopped now. An error is a no.

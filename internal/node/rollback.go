@@ -85,10 +85,29 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 	if changed, ok := errors.AsType[membersChanged](err); ok {
 		return changed.view, nil
 	}
+	if refusal, ok := errors.AsType[*cluster.RefusalError](err); ok && refusal.Removed && !refusal.Spent && n.config.CAFolder != "" {
+		return nil, n.confirmRemoval(ctx, err)
+	}
 	if err == nil {
 		n.refusal.Store(nil)
 	}
 	return nil, err
+}
+
+// confirmRemoval returns what etcd says of this node's removal, or else what a peer has claimed. Only etcd knows whether
+// the node's copies have been made anew, so that it may erase the CA's key. An election must not hide that.
+func (n *Node) confirmRemoval(ctx context.Context, claim error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), registrationTimeout)
+	defer cancel()
+	for {
+		_, err := n.cluster.Latest(ctx)
+		if refusal, ok := errors.AsType[*cluster.RefusalError](err); ok && refusal.Removed {
+			return refusal
+		}
+		if err == nil || sleep.For(ctx, probeRetryDelay) != nil {
+			return claim
+		}
+	}
 }
 
 // isLocal reports whether this node has only ever been alone on loopback, as with 'make run'.
@@ -182,6 +201,8 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *rollback.Prob
 				reason = address + ": " + cluster.ExplainUnreachable(dialErr)
 			} else if err != nil && !starting && m.TLS && n.config.Network == nil && security.SpeaksTLS(ctx, address) {
 				reason = address + ": " + security.ErrSpeaksTLS.Error()
+			} else if err != nil && !starting && n.config.Network != nil && n.config.Network.Distrusts(ctx, address) {
+				reason = address + ": its certificate is from another CA: it is in another cluster, or this node has missed a change of the CA"
 			}
 			s.Reason.Store(&reason)
 			host, _, _ := net.SplitHostPort(address)
@@ -241,12 +262,15 @@ func (n *Node) rollbackError(reporter, reason string) error {
 
 // rejoinHint says how this node becomes a member again, with an empty data directory.
 func (n *Node) rejoinHint() string {
+	if n.config.Auto != nil {
+		return "start the node with an empty data directory"
+	}
 	return cluster.RejoinHint(n.identity.Name, n.config.CAFolder != "" && n.identity.HasPolicy())
 }
 
 // expelledError returns the error for a node that is no longer a member.
 func expelledError(reporter string) error {
-	return &cluster.RefusalError{Removed: true, Reason: reporter + " reports that this node was removed from the cluster, or replaced: this node's data directory is not needed any more"}
+	return &cluster.RefusalError{Removed: true, Reason: reporter + " reports that this node was removed from the cluster, or replaced; nothing was erased: keep this data directory until 'estorajed status' shows that no copy is missing"}
 }
 
 // onRollbackReported stops this node when a peer reports that this node's directory was rolled back. Such a late report

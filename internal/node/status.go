@@ -141,6 +141,7 @@ func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 	view := n.view.Load()
 	v, moves := n.verdict(view), parts.rebalancer.Status()
 	s.Cluster, s.Epoch, s.Partitions = view.Settings.Cluster, view.Table.Epoch, len(view.Table.Sets)
+	s.Upkeep, s.Restoring = new(n.upkeep()), n.policy.Restoring()
 	s.Replicas, s.WantedReplicas = minReplicaCount(view.Table), view.Settings.Replicas
 	s.Etcd, s.Repair, s.ZoneRisk = n.etcdStatus(view, v.Reports), n.repairStatus(parts), health.ZoneRisk(moves.Plan, v.Members)
 	if largest := n.largest.Load(); largest != nil {
@@ -152,6 +153,9 @@ func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 		s.Faults, s.Survives = append(s.Faults, v.Faults...), v.Survives(s.Etcd.Voters)
 		s.Verdict, s.Outlook, s.Etcd.Problem = v.String(), v.Outlook(movesOf(moves)), n.nodeProblem(v.Served())
 		s.Verdict = health.Join(s.Verdict, n.longValuesProblem())
+		if s.Restoring {
+			s.Verdict = "No keys are served yet: " + n.restoreProblem()
+		}
 		if !v.Served() { // programs written for earlier releases look for an outage here
 			s.Etcd.Problem = health.Join(v.Trouble(), s.Etcd.Problem)
 		}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/register"
@@ -92,7 +94,21 @@ func (n *Node) problem() string {
 	for _, f := range v.Faults {
 		problems = append(problems, f.Text)
 	}
-	return health.Join(append(problems, v.Trouble(), n.longValuesProblem(), n.nodeProblem(v.Served()))...)
+	return health.Join(append(problems, n.restoreProblem(), v.Trouble(), n.longValuesProblem(), n.nodeProblem(v.Served()))...)
+}
+
+// without implements api.Config.Without.
+func (n *Node) without(name string) string {
+	if !n.serving() {
+		return ""
+	}
+	view := n.view.Load()
+	facts := n.clusterFacts(view)
+	maps.DeleteFunc(facts.Reports, func(node ring.NodeID, _ health.Report) bool { return view.NameOf(node) == name })
+	if v := facts.Verdict(health.Verdict{}); v.Spare < 0 {
+		return v.String()
+	}
+	return apitypes.CompleteWithout
 }
 
 // cutOff implements api.Config.CutOff.

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+
 	"github.com/hashicorp/go-hclog"
 	dto "github.com/prometheus/client_model/go"
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
@@ -123,9 +125,12 @@ func freshStatus() observe.Status {
 		EndingTokens:  func() []*token.Token { return []*token.Token{{Name: "ci", Expires: time.Unix(2e9, 0)}} },
 		Faults:        func() []health.Fault { return []health.Fault{{Node: "n2", Cause: health.SlowDisk}} },
 		Usage:         func() map[string]usage.Total { return map[string]usage.Total{"ci": {}} },
-		PolicySerial:  func() uint64 { return 0 },
-		CertExpiry:    func() time.Time { return time.Time{} },
-		Rebalancer:    func() rebalance.Status { return rebalance.Status{} },
+		Upkeep: func() apitypes.Upkeep {
+			return apitypes.Upkeep{Backup: &apitypes.Backup{}, Balancers: map[string]time.Time{"h9": time.Unix(2e9, 0)}}
+		},
+		PolicySerial: func() uint64 { return 0 },
+		CertExpiry:   func() time.Time { return time.Time{} },
+		Rebalancer:   func() rebalance.Status { return rebalance.Status{} },
 	}
 }
 

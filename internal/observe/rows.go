@@ -300,6 +300,18 @@ func (f *families) node(build Build) []telemetry.Metric {
 			Target: telemetry.GaugeOf(func(s certExpiry) float64 { return unixSeconds(time.Time(s)) }),
 		},
 		{
+			Name: "balancer_tls_expiry_timestamp_seconds", Unit: "seconds since 1970", Labels: []telemetry.Label{{Name: "balancer"}},
+			Help:   "When the certificate of a load balancer expires, as its timer reports.",
+			Use:    "Renew it before then.",
+			Target: telemetry.GaugeOf(func(s balancerExpiry) float64 { return unixSeconds(time.Time(s)) }),
+		},
+		{
+			Name: "backup_timestamp_seconds", Unit: "seconds since 1970",
+			Help:   "When the latest verified backup was made; absent if none is known.",
+			Use:    "It should be less than a day ago.",
+			Target: telemetry.GaugeOf(func(s backupTime) float64 { return unixSeconds(time.Time(s)) }),
+		},
+		{
 			Name: "start_timestamp_seconds", Unit: "seconds", Target: &f.StartTime,
 			Help: "When this node was started, in seconds since 1970.",
 			Use:  "A change means that the node has restarted.",

@@ -3,6 +3,8 @@ package observe
 import (
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/estorajed/estorajed/internal/access/token"
@@ -43,6 +45,7 @@ type Status struct {
 	PolicySerial  func() uint64
 	Faults        func() []health.Fault
 	Usage         func() map[string]usage.Total
+	Upkeep        func() apitypes.Upkeep
 }
 
 // A row names the status that it reads by its type. These are the statuses that have no type of their own.
@@ -52,6 +55,8 @@ type (
 	tokenExpiry     time.Time
 	policySerial    uint64
 	certExpiry      time.Time
+	backupTime      time.Time
+	balancerExpiry  time.Time
 	spareCopies     int
 	lateAnswers     uint64
 	trailingUploads int
@@ -113,6 +118,15 @@ func (o *Observer) RegisterStatus(parts Status) {
 		if parts.Usage != nil {
 			for name, total := range parts.Usage() {
 				s.Report(total, name)
+			}
+		}
+		if parts.Upkeep != nil {
+			u := parts.Upkeep()
+			if u.Backup != nil {
+				s.Report(backupTime(u.Backup.Made))
+			}
+			for host, expires := range u.Balancers {
+				s.Report(balancerExpiry(expires), host)
 			}
 		}
 		if parts.CertExpiry != nil {

@@ -44,9 +44,10 @@ func advise(o *Cluster, s Sources) (advice []apitypes.Advice, severity string) {
 	a.onLargestPrefix()
 	a.onMissingCopies()
 	a.onCertificates()
+	a.onUpkeep()
 	a.onSettings()
 	switch {
-	case o.Unavailable+o.ReadOnly+o.Damaged > 0:
+	case o.Unavailable+o.ReadOnly+o.Damaged > 0 || o.Restoring:
 		severity = apitypes.SeverityOutage
 	case len(a.list) > 0 || o.Etcd.Problem != "" || slices.ContainsFunc(o.Members, func(m Member) bool { return !m.Ready }):
 		severity = apitypes.SeverityWarning
@@ -72,10 +73,11 @@ func (a *adviser) addChange(words []string, format string, args ...any) {
 	a.add(command(words...), "%s On the machine of %s:", fmt.Sprintf(format, args...), a.Node)
 }
 
-// NextSteps returns what to do about half-broken nodes, as the page has it among its advice.
+// NextSteps returns what to do about half-broken nodes, backups and balancers, as the page has it among its advice.
 func (o *Cluster) NextSteps() []apitypes.Advice {
 	a := &adviser{Cluster: o}
 	a.onFaults()
+	a.onUpkeep()
 	return a.list
 }
 

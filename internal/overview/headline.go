@@ -44,6 +44,8 @@ func (o *Cluster) headline() string {
 		}
 	}
 	switch {
+	case o.Restoring:
+		b.WriteString("No keys are served until a backup is loaded.")
 	case o.Unavailable > 0 && o.Unavailable == o.Partitions:
 		b.WriteString("No keys are served.")
 	case o.Unavailable > 0:

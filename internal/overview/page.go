@@ -51,6 +51,7 @@ func ForPage(s Sources) *apitypes.Overview {
 	}
 	o := Merge(s.Own, statuses, s.Now)
 	page := &apitypes.Overview{Status: o.Status, Headline: o.headline(), Summary: o.Summary(), EtcdSummary: o.EtcdSummary(), RingSummary: o.RingSummary(), Ring: s.Ring, Links: s.Links}
+	page.BackupSummary = o.BackupSummary()
 	for _, m := range o.Members {
 		member := apitypes.OverviewMember{Member: m.Member, Missed: m.Missed, CatchingUp: m.CatchingUp, StateText: m.StateText(), VersionText: m.VersionText()}
 		if r, ok := reports[m.Name]; ok {

@@ -7,12 +7,13 @@ type Level int
 
 // Up to Markers, level N is release 0.N.
 const (
-	First    Level = iota + 1
-	Moves          // partitions move, and nodes join and leave
-	Expiry         // keys expire, and clients wait for changes
-	Versions       // earlier versions are kept, and hidden from lists and streams
-	Markers        // a destroyed version leaves a marker, which no copy replaces
+	First     Level = iota + 1
+	Moves           // partitions move, and nodes join and leave
+	Expiry          // keys expire, and clients wait for changes
+	Versions        // earlier versions are kept, and hidden from lists and streams
+	Markers         // a destroyed version leaves a marker, which no copy replaces
+	Restoring       // the policy can keep clients out while a backup is loaded
 
-	Policy = Markers // the cluster can hold the tokens and rules
-	Own    = Markers // of this release
+	Policy = Markers   // the cluster can hold the tokens and rules
+	Own    = Restoring // of this release
 )

@@ -80,6 +80,12 @@ func (n *Network) Inspect(ctx context.Context, address string) error {
 	return err
 }
 
+// Distrusts reports whether the node at address shows a certificate that no trusted CA has signed.
+func (n *Network) Distrusts(ctx context.Context, address string) bool {
+	_, isUnknown := errors.AsType[x509.UnknownAuthorityError](n.Inspect(ctx, address))
+	return isUnknown
+}
+
 // hangsUp reports whether a server closes a connection on which nothing is sent. The kernel of a frozen one does not.
 func hangsUp(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout/2)

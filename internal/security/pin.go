@@ -97,3 +97,15 @@ func (c *Certificates) Pin() string {
 	}
 	return ""
 }
+
+// CheckCA returns the pin of the CA that has this key, or an error if the two do not make a CA.
+func CheckCA(certificate, key []byte) (Pin, error) {
+	a, err := parseCA(certificate, key)
+	if err != nil {
+		return Pin{}, err
+	}
+	if !a.certificate.IsCA {
+		return Pin{}, errors.New("the certificate is not that of a CA")
+	}
+	return sha256.Sum256(a.certificate.Raw), nil
+}

@@ -35,6 +35,9 @@ func (p *Policy) lines() map[string]string {
 	if p.Open {
 		lines["open"] = "open: true"
 	}
+	if p.Restoring {
+		lines["restoring"] = "restoring: true"
+	}
 	for name, t := range p.Tokens {
 		line := fmt.Sprintf("token %s (sha256 %.16s) %s", name, t.SHA256, strings.Join(Grants(t), " "))
 		if !t.Expires.IsZero() {
@@ -71,6 +74,11 @@ func Grants(t *token.Token) (flags []string) {
 func Risks(old, next *Policy) (risks []string) {
 	if next.Open && !old.Open {
 		risks = append(risks, "Everybody may then read, write and delete all keys without a token.")
+	}
+	if next.Restoring != old.Restoring {
+		risks = append(risks, map[bool]string{
+			false: "Clients are then let in, and get 404 for each key that is not loaded yet.", true: "All clients then get 503.",
+		}[next.Restoring])
 	}
 	for _, t := range next.Sorted() {
 		was := cmp.Or(old.Tokens[t.Name], &token.Token{})

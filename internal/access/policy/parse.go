@@ -34,6 +34,8 @@ func Parse(file []byte) (*Policy, error) {
 		switch {
 		case e.Name == "open":
 			p.Open = r.Bool(e)
+		case e.Name == "restoring":
+			p.Restoring = r.Bool(e)
 		case e.Name == "tokens":
 			r.IsUntagged(e.Value)
 			p.Tokens = r.Tokens(e.Value, true)

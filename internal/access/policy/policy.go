@@ -23,22 +23,24 @@ const (
 
 // A Policy is the parsed text. The zero value lets no client in.
 type Policy struct {
-	Open    bool // clients need no token, except for changes of the cluster
-	Tokens  map[string]*token.Token
-	Rules   rules.Table
-	Revoked []string // the name, any end, and the start of the hash of each revoked token, oldest first
+	Open      bool // clients need no token, except for changes of the cluster
+	Restoring bool // a backup is yet to be loaded, so clients get 503
+	Tokens    map[string]*token.Token
+	Rules     rules.Table
+	Revoked   []string // the name, any end, and the start of the hash of each revoked token, oldest first
 }
 
 // A document is the YAML of a Policy.
 type document struct {
-	Open    bool                    `yaml:"open,omitempty"`
-	Tokens  map[string]*token.Token `yaml:"tokens"`
-	Expire  list                    `yaml:"expire,omitempty"`
-	Quota   list                    `yaml:"quota,omitempty"`
-	Keep    list                    `yaml:"keep,omitempty"`
-	Audit   list                    `yaml:"audit,omitempty"`
-	Public  list                    `yaml:"public,omitempty"`
-	Revoked list                    `yaml:"revoked,omitempty"`
+	Open      bool                    `yaml:"open,omitempty"`
+	Restoring bool                    `yaml:"restoring,omitempty"`
+	Tokens    map[string]*token.Token `yaml:"tokens"`
+	Expire    list                    `yaml:"expire,omitempty"`
+	Quota     list                    `yaml:"quota,omitempty"`
+	Keep      list                    `yaml:"keep,omitempty"`
+	Audit     list                    `yaml:"audit,omitempty"`
+	Public    list                    `yaml:"public,omitempty"`
+	Revoked   list                    `yaml:"revoked,omitempty"`
 }
 
 // rules returns the lists in the order of rules.Kinds.
@@ -57,7 +59,7 @@ const (
 
 // Text returns the policy as YAML. Equal policies have equal texts.
 func (p *Policy) Text() string {
-	d := document{Open: p.Open, Tokens: p.Tokens, Revoked: p.Revoked}
+	d := document{Open: p.Open, Restoring: p.Restoring, Tokens: p.Tokens, Revoked: p.Revoked}
 	for i, kind := range rules.Kinds {
 		*d.rules()[i] = p.Rules.Sorted(kind)
 	}

@@ -40,4 +40,9 @@ type Result struct {
 	Status  string `json:"status"`
 	Trouble string `json:"trouble,omitempty"` // what is wrong although the node serves
 	CutOff  string `json:"cut_off,omitempty"` // from what the node is cut off, so that another may know better
+	// Without answers /_ready?without=NODE: CompleteWithout, or what is missing without that node.
+	Without string `json:"without,omitempty"`
 }
+
+// CompleteWithout means that each partition has a majority of complete copies on the other nodes.
+const CompleteWithout = "complete"

@@ -20,15 +20,16 @@ type Grants struct {
 // An Overview is the response body of /_overview: what `estorajed status` shows, with advice and the ring.
 type Overview struct {
 	Status
-	Members     []OverviewMember `json:"members"`         // sorted by name
-	Moves       []string         `json:"moves,omitempty"` // hides Status.Moves, which Ring replaces
-	Headline    string           `json:"headline"`        // the verdict in a few words
-	Summary     []string         `json:"summary"`         // the verdict, followed by all else that needs attention
-	Severity    string           `json:"severity"`        // one of the Severity constants
-	EtcdSummary string           `json:"etcd_summary"`
-	RingSummary string           `json:"ring_summary"`
-	Advice      []Advice         `json:"advice"`
-	Ring        []RingSpan       `json:"ring"` // in the order of the partitions
+	Members       []OverviewMember `json:"members"`         // sorted by name
+	Moves         []string         `json:"moves,omitempty"` // hides Status.Moves, which Ring replaces
+	Headline      string           `json:"headline"`        // the verdict in a few words
+	Summary       []string         `json:"summary"`         // the verdict, followed by all else that needs attention
+	Severity      string           `json:"severity"`        // one of the Severity constants
+	EtcdSummary   string           `json:"etcd_summary"`
+	RingSummary   string           `json:"ring_summary"`
+	BackupSummary string           `json:"backup_summary"`
+	Advice        []Advice         `json:"advice"`
+	Ring          []RingSpan       `json:"ring"` // in the order of the partitions
 
 	Links []health.LinkState `json:"links"` // from each node that this one reaches
 }

@@ -35,11 +35,13 @@ type Status struct {
 	Policy    uint64     `json:"policy,omitempty"` // serial of the cluster's tokens and rules, if it holds them
 	// Exposed says whether other machines may use the answering node without a token or a certificate. Older releases
 	// leave it out.
-	Exposed  *bool       `json:"exposed,omitempty"`
-	Own      OwnSettings `json:"own,omitzero"`
-	CA       string      `json:"ca,omitempty"`               // as sha256:HEX, if the nodes sign their own certificates
-	Prefixes []Prefix    `json:"prefixes,omitempty"`         // those that the client's token may read
-	Largest  []Folder    `json:"largest_prefixes,omitempty"` // on the answering node's disk, while that is full
+	Exposed   *bool       `json:"exposed,omitempty"`
+	Own       OwnSettings `json:"own,omitzero"`
+	CA        string      `json:"ca,omitempty"`               // as sha256:HEX, if the nodes sign their own certificates
+	Upkeep    *Upkeep     `json:"upkeep,omitempty"`           // nil in releases before 0.6, and while the cluster forms
+	Restoring bool        `json:"restoring,omitempty"`        // clients get 503 until a backup is loaded
+	Prefixes  []Prefix    `json:"prefixes,omitempty"`         // those that the client's token may read
+	Largest   []Folder    `json:"largest_prefixes,omitempty"` // on the answering node's disk, while that is full
 }
 
 // Repair says how a node's copies compare with those of the others.

@@ -25,7 +25,8 @@ function render(overview) {
       ringCard(overview, palette),
       h("div", { class: "stack" }, nodesCard(overview, palette), trafficCard(overview.members, palette))),
     linksCard(overview, palette),
-    h("footer", null, h("p", { class: "muted" }, overview.etcd_summary, " ", overview.ring_summary), command(curl("/_overview"))),
+    h("footer", null, h("p", { class: "muted" }, overview.etcd_summary, " ", overview.ring_summary),
+      overview.backup_summary && h("p", { class: "muted", "data-id": "backup" }, overview.backup_summary), command(curl("/_overview"))),
   ];
 }
 
