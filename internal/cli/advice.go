@@ -38,3 +38,12 @@ func isUntrusted(err error) bool {
 	_, ok := errors.AsType[*tls.CertificateVerificationError](err)
 	return ok
 }
+
+// adviseOnURL says how to ask another node, if the environment names only one, and that is gone.
+func (in *invocation) adviseOnURL(err error) error {
+	lost, isLost := err.(*client.ConnectionError)
+	if given := in.givenURL(); isLost && lost.NotSent() && !isUntrusted(err) && given != "" && in.args.Own["url"] == nil && !strings.Contains(given, ",") {
+		return fmt.Errorf("%w; %s may also name other nodes, with commas between them", err, config.URLVariable)
+	}
+	return err
+}

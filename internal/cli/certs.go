@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+
+	"github.com/estorajed/estorajed/internal/daemon"
 
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/security"
@@ -101,7 +102,7 @@ func certificateHolders(c config.Config, args []string, forClients bool) (list [
 		case !found || hosts == "":
 			err = fmt.Errorf("%s: write NAME=HOST, with the node's name and its reachable address or host name; for a client, write -client NAME", config.Quote(arg))
 		default:
-			err = add(name, nodeHosts(name, strings.Split(hosts, ",")...)...)
+			err = add(name, daemon.NodeHosts(name, strings.Split(hosts, ",")...)...)
 		}
 		if err != nil {
 			return nil, err
@@ -115,26 +116,15 @@ func certificateHolders(c config.Config, args []string, forClients bool) (list [
 		if member.Name == c.Name && c.Host != member.Host {
 			hosts = append(hosts, c.Host)
 		}
-		if err := add(member.Name, nodeHosts(member.Name, hosts...)...); err != nil {
+		if err := add(member.Name, daemon.NodeHosts(member.Name, hosts...)...); err != nil {
 			return nil, err
 		}
 	}
 	if len(list) == 0 {
 		hostname, _ := os.Hostname()
 		if c, err = c.WithName("", hostname); err == nil {
-			err = add(c.Name, nodeHosts(c.Name, c.Host)...)
+			err = add(c.Name, daemon.NodeHosts(c.Name, c.Host)...)
 		}
 	}
 	return list, err
-}
-
-// nodeHosts returns the hosts that a node's certificate must cover. These are the given hosts, the node's name and the
-// loopback addresses. The name and the loopback addresses let subcommands connect from the node's own machine.
-func nodeHosts(name string, hosts ...string) []string {
-	for _, extra := range []string{name, "localhost", "127.0.0.1", "::1"} {
-		if _, err := config.ParseHost(extra); err == nil && !slices.Contains(hosts, extra) {
-			hosts = append(hosts, extra)
-		}
-	}
-	return hosts
 }

@@ -1,7 +1,7 @@
 // Package cli is the command line of estorajed: it runs a node, or one of the commands.
 //
 // commands.go has the table of commands. Run finds the row, parses the flags and the settings, and calls the row's
-// function. target.go finds the node that a command asks, and serve.go runs a node.
+// function. target.go finds the node that a command asks, and package daemon runs a node.
 package cli
 
 import (
@@ -15,6 +15,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/estorajed/estorajed/internal/daemon"
+	"github.com/estorajed/estorajed/internal/daemon/setup"
 
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
@@ -33,11 +36,8 @@ const (
 	exitUnknown = 6 // a write may have been applied, or may still be
 )
 
-// The type of a command's error selects the exit code. Errors of all other types lead to exitFailure.
-type (
-	usageError   struct{ error }
-	removedError struct{ error }
-)
+// A usageError leads to exitUsage. Most other errors lead to exitFailure; see report.
+type usageError struct{ error }
 
 // An exitCode is the result of a command that ran another program, or has reported its own failure.
 type exitCode int
@@ -66,8 +66,12 @@ type invocation struct {
 
 // Run is the whole program. It returns the exit code.
 func Run(ctx context.Context, build Build, args, environ []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	if len(args) == 2 && args[0] == readDatabaseCommand {
-		return runReadDatabase(args[1], stderr)
+	if len(args) == 2 && args[0] == daemon.ReadDatabaseCommand {
+		if err := daemon.ReadDatabase(args[1]); err != nil {
+			fmt.Fprintln(stderr, err)
+			return exitFailure
+		}
+		return exitSuccess
 	}
 	if len(args) > 0 && args[0] == tether.GuardCommand {
 		return report(stderr, tether.Guard(args[1:], environ, stderr))
@@ -76,7 +80,7 @@ func Run(ctx context.Context, build Build, args, environ []string, stdin io.Read
 	if err := in.parse(args); err != nil {
 		return report(stderr, usageError{err})
 	}
-	return report(stderr, in.command.run(ctx, in))
+	return report(stderr, in.adviseOnURL(in.command.run(ctx, in)))
 }
 
 // parse fills in the command, its arguments and the settings. It turns -help and -version into their commands.
@@ -137,9 +141,18 @@ func findCommand(args []string) (command, error) {
 	return c, err
 }
 
+func serve(ctx context.Context, in *invocation) error { return daemon.Run(ctx, in.process()) }
+
+func (in *invocation) process() daemon.Process {
+	return daemon.Process{
+		Config: in.config, ReadConfig: in.readConfig, Version: in.build.Version, Revision: in.build.Revision,
+		Getenv: in.getenv, Stdout: in.stdout, Stderr: in.stderr,
+	}
+}
+
 // readConfig reads the settings from all their sources.
 func (in *invocation) readConfig() (config.Config, error) {
-	from := config.Sources{Args: in.args, Environ: in.environ, ReadFile: in.readFile}
+	from := config.Sources{Args: in.args, Environ: in.environ, ReadFile: in.readFile, ForSetup: in.command.name == "init" || in.command.name == "join"}
 	if in.givenURL() == "" {
 		from.Installed = in.command.installed
 	}
@@ -148,7 +161,7 @@ func (in *invocation) readConfig() (config.Config, error) {
 		return c, err
 	}
 	from.File = filepath.Join(c.DataPath, datadir.SettingsFile)
-	if text, _ := in.readFile(from.File); !bytes.HasPrefix(text, []byte(settingsHeader)) {
+	if text, _ := in.readFile(from.File); !bytes.HasPrefix(text, []byte(setup.SettingsHeader)) {
 		return c, nil
 	}
 	return in.parseConfig(from)
@@ -170,11 +183,11 @@ func report(stderr io.Writer, err error) int {
 		return exitSuccess
 	case exitCode:
 		return int(err)
-	case usageError:
-	case removedError:
+	case usageError, daemon.UsageError:
+	case daemon.RemovedError:
 		code = exitRemoved
 	default:
-		if !errors.Is(err, errReported) {
+		if !errors.Is(err, errReported) && err != daemon.ErrLogged {
 			fmt.Fprintf(stderr, "estorajed: %s\n", printable(withAdvice(err).Error()))
 		}
 		return exitFailure

@@ -69,9 +69,9 @@ func commandGroups() []commandGroup {
 				flags: []config.Flag{{Name: "json", Description: "print a line of JSON for each event, with ETag, size and type"}},
 			},
 			{
-				name: "export", run: export, example: "export -prefix photos/ -to backup",
+				name: "export", args: "[FILE]", run: export, example: "export -prefix photos/ photos.tar.gz",
 				summary: "write a backup while the cluster serves: a tar file, or a folder",
-				details: "The tar file goes to standard output: estorajed export > backup.tar. If a node fails, the export goes on at another. " +
+				details: "FILE is replaced only on success, and compressed if its name ends with gz. Without it, the tar file goes to standard output. If a node fails, the export goes on at another. " +
 					"The exit code is 0 only if the backup is complete.",
 				flags: append(slices.Clone(selection), config.Flag{Name: "to", Placeholder: "FOLDER", Description: "write a file for each key into this new or empty folder"}),
 			},
@@ -90,6 +90,12 @@ func commandGroups() []commandGroup {
 				summary: "compare the cluster with a backup; exit code 0 or 1",
 				details: "BACKUP is what import takes. Each key that differs is printed.",
 				flags:   slices.Concat([]config.Flag{{Name: "offline", Description: "ask no cluster; only check that the backup is complete and intact"}}, selection, []config.Flag{into, edited, links, codePage, expired}),
+			},
+			{
+				name: "record", args: "WHAT [FILE]", choices: []string{"backup", "no-backups", "certificate", "no-certificate"}, run: record, example: "record backup backup.tar.gz",
+				summary: "have the cluster watch backups, or a balancer's certificate",
+				details: "'backup FILE' reads the backup to its end, and 'status' then shows it. An alert fires if no newer one follows within 36 hours, unless you record 'no-backups'. " +
+					"'certificate FILE' reports when that of this machine's balancer expires, and 'no-certificate HOST' forgets a balancer. The package's timers record both kinds.",
 			},
 			{
 				name: "delete", run: deletePrefix, example: "delete -prefix tmp/",
@@ -128,6 +134,16 @@ func commandGroups() []commandGroup {
 					{Name: "at", Placeholder: "TIME", Description: "so long ago, such as 20m, or a time such as 2026-12-24T18:00:00Z; one without a zone is local"},
 					{Name: "delete-newer", Description: "with -at: also delete the keys that were created later; they stay as versions"},
 					noQuestion,
+				},
+			},
+			{
+				name: "recover", args: "BACKUP", run: recoverCluster, example: "recover estorajed-20270104T030512Z.tar.gz",
+				summary: "load a backup and its policy into a new, empty cluster",
+				details: "It takes a token made with -admin, or sudo on a node. Other clients get 503 until the load is complete. Until then, it may be repeated.",
+				flags: []config.Flag{
+					{Name: "policy", Placeholder: "FILE", DefaultHelp: "NAME.policy.yaml beside the backup", Description: "the saved tokens and rules; none keeps those of the new cluster"},
+					{Name: "overwrite", Description: "replace the keys that an earlier attempt has loaded from another backup"},
+					{Name: "incomplete", Description: "let clients in even if keys are missing"},
 				},
 			},
 			{

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"compress/gzip"
 	"context"
 	"fmt"
 	"io"
@@ -8,16 +9,43 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/config"
 )
 
-// export writes the keys as an archive to standard output, or as files into a folder.
+// export writes the keys as an archive to a file or to standard output, or as files into a folder.
 func export(ctx context.Context, in *invocation) error {
+	if len(in.words) == 0 || in.words[0] == "-" {
+		return exportKeys(ctx, in)
+	}
+	if in.args.Own["to"] != nil {
+		return usagef("give either a file, or -to with a folder")
+	}
+	err := archive.ReplaceFile(in.words[0], 0o600, func(w io.Writer) error {
+		if in.stdout = w; !strings.HasSuffix(in.words[0], "gz") {
+			return exportKeys(ctx, in)
+		}
+		packer, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+		in.stdout = packer
+		if err := exportKeys(ctx, in); err != nil {
+			return err
+		}
+		return packer.Close()
+	})
+	if err == errReported {
+		return fmt.Errorf("%s was not written; to save the other keys, write to standard output", config.Quote(in.words[0]))
+	}
+	return err
+}
+
+func exportKeys(ctx context.Context, in *invocation) error {
 	folder := in.args.Last("to")
 	if folder == "" && len(in.args.Own["to"]) > 0 {
 		return usagef("-to needs the name of a folder")
 	}
 	if folder == "" && isTerminal(in.stdout) {
-		return usagef("an archive is not written to a terminal: add '> backup.tar', or -to FOLDER")
+		return usagef("an archive is not written to a terminal: name a file, or add -to FOLDER")
 	}
 	j, err := newJob(in)
 	if err != nil {

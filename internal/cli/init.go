@@ -5,10 +5,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/daemon"
+	"github.com/estorajed/estorajed/internal/daemon/setup"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
@@ -22,29 +23,69 @@ import (
 // byInit stands in the first policy in place of a token's name. That policy has no tokens, so nobody but root gets in.
 const byInit = "estorajed init"
 
-// initCluster makes a new cluster of this machine. The admin token comes last, so that a repeated command can show one.
+// initCluster makes a new cluster of this machine, or starts the node that it has made before. The admin token comes
+// last, so that a repeated command can show one.
 func initCluster(ctx context.Context, in *invocation) error {
-	s, err := newSetup(in)
+	if in.config.Secret != "" {
+		return initFromSecret(ctx, in)
+	}
+	s, err := openSetup(in, !in.config.Add && daemon.Inspect(in.config).HasPolicy)
 	if err != nil {
 		return err
 	}
-	isUnfinished := func() bool {
-		record := datadir.Peek[policy.Record](s.config.DataPath, datadir.PolicyFile)
-		return record != nil && record.By == byInit && !in.config.Add
+	defer s.Close()
+	if err := s.Locate(ctx, ""); err != nil {
+		return err
 	}
-	err = s.prepare(ctx, isUnfinished, privateAddress, func(*datadir.Dir) (got secrets, err error) {
-		got.policy = new(policy.Lost()).Next(new(policy.Policy).Text(), byInit, time.Now())
-		got.ca, got.caKey, err = security.NewClusterCA()
-		return got, err
+	var secrets *setup.Secrets
+	if s.State != setup.OwnNode {
+		secrets = &setup.Secrets{Policy: new(policy.Lost()).Next(new(policy.Policy).Text(), byInit, time.Now())}
+		if secrets.CA, secrets.CAKey, err = security.NewClusterCA(); err != nil {
+			return err
+		}
+	}
+	if err := s.Commit(secrets); err != nil {
+		return err
+	}
+	if record := datadir.Peek[policy.Record](s.Config.DataPath, datadir.PolicyFile); record != nil && record.By == byInit {
+		return s.run(ctx, s.handOut)
+	}
+	return s.run(ctx, func(ctx context.Context) error {
+		if _, _, err := s.await(ctx, func(apitypes.Status) string { return "" }); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(in.stdout, "%s was set up before, and goes on with its keys and tokens.\n'sudo estorajed invite' adds a machine, and 'sudo estorajed token NAME -admin' makes an admin token.\n", s.Config.Name)
+		return err
 	})
+}
+
+// initFromSecret stores the flags of a node with -secret, and starts it. It does not wait for the other nodes, which may
+// be set up one after the other.
+func initFromSecret(ctx context.Context, in *invocation) error {
+	file, err := daemon.ReadSecret(in.config)
+	if err != nil {
+		return usageError{err}
+	}
+	directory := datadir.Dir{Path: in.config.DataPath, Identity: datadir.PeekIdentity(in.config.DataPath)}
+	s, err := openSetup(in, hasCA(in.config, file.Pin) || directory.IsUnused()) // a service may be waiting with a wrong secret
 	if err != nil {
 		return err
 	}
-	return s.run(ctx, s.handOut)
+	defer s.Close()
+	if err := s.UseSecret(file.Text()); err != nil {
+		return err
+	}
+	if err := s.Commit(nil); err != nil {
+		return err
+	}
+	return s.run(ctx, func(context.Context) error {
+		_, err := fmt.Fprintln(in.stdout, "The node has started. It serves once it has found its cluster; 'estorajed health' says what it waits for.")
+		return err
+	})
 }
 
 // handOut prints the admin token, and invitations for two more machines.
-func (s *setup) handOut(ctx context.Context) error {
+func (s *machine) handOut(ctx context.Context) error {
 	t, status, err := s.await(ctx, func(status apitypes.Status) string {
 		if !status.Etcd.Connected {
 			return "etcd is starting"
@@ -66,7 +107,7 @@ func (s *setup) handOut(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		joins = append(joins, "  "+joinLine(s.config, invitation)+"\n")
+		joins = append(joins, "  "+joinLine(s.Config, invitation)+"\n")
 	}
 	all := token.Prefixes{""}
 	secret, err := addToPolicy(ctx, quiet, t, token.Token{Name: "admin", Read: all, Write: all, Admin: true})
@@ -74,7 +115,7 @@ func (s *setup) handOut(ctx context.Context) error {
 		return err
 	}
 	trial := ""
-	if s.file != config.InstalledFile {
+	if s.File != config.InstalledFile {
 		trial = "; add a -dataPath and a -host of its own"
 	}
 	_, printErr := fmt.Fprintf(s.in.stdout, `%s serves on %s, with TLS and tokens.
@@ -89,32 +130,4 @@ One line for each further machine, within %s%s:
 'sudo estorajed invite' makes more such lines, and 'estorajed token' a token for each team.
 `, status.Node, t.url.Host, export, secret, rules.SpellTime(apitypes.InvitationLifetime), trial, strings.Join(joins, ""))
 	return cmp.Or(err, printErr)
-}
-
-// virtualInterface matches the interfaces that containers and virtual machines add to their host.
-var virtualInterface = regexp.MustCompile(`^(docker|br-|veth|virbr|cni|podman|lxcbr|lxdbr|flannel)`)
-
-// privateAddress returns this machine's only private address. IPv6 counts only if there is none of IPv4.
-func privateAddress() (string, error) {
-	var v4, v6 []string
-	interfaces, _ := net.Interfaces() // without them, the user is asked
-	for _, i := range interfaces {
-		addresses, _ := i.Addrs()
-		for _, a := range addresses {
-			switch n, ok := a.(*net.IPNet); {
-			case !ok || !n.IP.IsPrivate() || i.Flags&net.FlagUp == 0 || virtualInterface.MatchString(i.Name):
-			case n.IP.To4() != nil:
-				v4 = append(v4, n.IP.String())
-			default:
-				v6 = append(v6, n.IP.String())
-			}
-		}
-	}
-	if v4 == nil {
-		v4 = v6
-	}
-	if len(v4) != 1 {
-		return "", usagef("add -host with the address by which the other nodes reach this machine; its private addresses are: %s", cmp.Or(strings.Join(v4, ", "), "none"))
-	}
-	return v4[0], nil
 }

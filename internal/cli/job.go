@@ -29,12 +29,13 @@ type job struct {
 	meter     meter
 	problems  io.Writer // where keys with trouble are named
 	revivable bool      // the command is an import
+	offline   bool      // the job asks no node
 	matched   bool      // a key with the prefix was found, though Progress may not count it
 }
 
 // newJob reads the flags that such commands share. It asks no node yet.
 func newJob(in *invocation) (*job, error) {
-	own, j := in.args.Own, &job{problems: in.stderr}
+	own, j := in.args.Own, &job{problems: in.stderr, offline: in.args.On("offline")}
 	switch j.Links = archive.Links(in.args.Last("links")); {
 	case len(own["prefix"]) > 1 && !slices.ContainsFunc(in.command.flags, func(f config.Flag) bool { return f.Name == "except" }):
 		return nil, usagef("-prefix may be given only once; run the command for each prefix")
@@ -64,7 +65,7 @@ func newJob(in *invocation) (*job, error) {
 
 // run connects to the cluster, and does the work while the meter shows its progress.
 func (j *job) run(ctx context.Context, in *invocation, work func(context.Context) error) error {
-	if !in.args.On("offline") {
+	if !j.offline {
 		t, err := findTarget(in)
 		if err != nil {
 			return err
@@ -134,7 +135,7 @@ func (t *target) pool(ctx context.Context) *client.Pool {
 // poolWith always returns a pool. The error says why the target has named no members.
 func (t *target) poolWith(ctx context.Context, patience, silence time.Duration) (*client.Pool, error) {
 	c := client.PoolConfig{Clients: []client.Client{t.node}, Patience: patience}
-	s, err := t.node.Status(ctx)
+	s, err := t.status(ctx)
 	if err == nil {
 		c.Cluster = s.Cluster
 		for _, n := range t.standIns(s) {

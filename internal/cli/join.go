@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"crypto/x509"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,12 +13,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/daemon/setup"
+
 	"github.com/estorajed/estorajed/internal/access/invite"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/overview"
 	"github.com/estorajed/estorajed/internal/rules"
@@ -70,53 +69,47 @@ func join(ctx context.Context, in *invocation) error {
 		return usagef("the line is incomplete or changed: copy all that 'estorajed init' or 'sudo estorajed invite' has printed; nothing was sent")
 	}
 	pin, _ := security.ParsePin(invitation.CA) // invite.Parse has checked it
-	s, err := newSetup(in)
+	s, err := openSetup(in, in.config.Add && hasCA(in.config, pin))
 	if err != nil {
 		return err
 	}
-	isOwn := func() bool {
-		ca, _, _ := security.ReadCA(in.config.Certificates)
-		list, _ := security.ParseCertificates(ca)
-		return in.config.Add && slices.ContainsFunc(list, func(c *x509.Certificate) bool { return sha256.Sum256(c.Raw) == pin })
-	}
-	unreachable := func(err error) error {
-		return fmt.Errorf("this machine cannot reach %s (%s): check that the node there runs, and open that port in the firewalls", address, cluster.ExplainUnreachable(err))
-	}
-	findHost := func() (string, error) { // the address that reaches the inviter
-		conn, err := (&net.Dialer{Timeout: requestTimeout}).DialContext(ctx, "tcp", address)
-		if err != nil {
-			return "", unreachable(err)
-		}
-		defer conn.Close()
-		return conn.LocalAddr().(*net.TCPAddr).IP.String(), nil
-	}
-	err = s.prepare(ctx, isOwn, findHost, func(d *datadir.Dir) (got secrets, err error) {
-		if _, err := findHost(); err != nil {
-			return got, err
-		}
-		fmt.Fprintf(in.stderr, "Asking %s to let %s join.\n", printable(address), s.config.Host)
-		inviter := client.New(client.Config{URL: url.URL{Scheme: "https", Host: address}, TLS: pin.ClientConfig(host)})
-		defer inviter.CloseIdleConnections()
-		inviter.Timeout = changeTimeout
-		answer, err := inviter.Join(ctx, apitypes.JoinRequest{
-			Secret: invitation.Secret, Directory: d.Identity.Directory, Name: s.config.Name, NameGiven: in.args.Sets("name"), Host: s.config.Host, Ports: s.ports(), Time: time.Now(),
-		})
-		if err != nil {
-			return got, err
-		}
-		if err := cluster.Probe(ctx, answer.Probe); err != nil {
-			return got, fmt.Errorf("this machine cannot reach %w: open that in the firewalls, and repeat this command", err)
-		}
-		got.ca, got.caKey = []byte(answer.CA), []byte(answer.CAKey)
-		return got, cmp.Or(json.Unmarshal(answer.Policy, &got.policy), s.enlist(answer.Name, s.config.Host, answer.Voters))
-	})
-	if err != nil {
+	defer s.Close()
+	if err := s.Locate(ctx, address); err != nil {
 		return err
 	}
-	if !s.restart {
-		in.note("this machine has used an invitation of this cluster before, and goes on as " + s.config.Name + "; this line's invitation and flags are not used")
+	var secrets *setup.Secrets
+	if s.State == setup.OwnNode {
+		in.note("this machine has used an invitation of this cluster before, and goes on as " + s.Config.Name + "; this line's invitation is not used")
+	} else if secrets, err = s.redeem(ctx, address, pin.ClientConfig(host), invitation.Secret); err != nil {
+		return err
+	}
+	if err := s.Commit(secrets); err != nil {
+		return err
 	}
 	return s.run(ctx, s.awaitJoin)
+}
+
+// redeem uses an invitation at the node that has made it.
+func (s *machine) redeem(ctx context.Context, address string, trust *tls.Config, invitation string) (*setup.Secrets, error) {
+	if err := cluster.Probe(ctx, []string{address}); err != nil {
+		return nil, fmt.Errorf("this machine cannot reach %w: check that the node there runs, and open that port in the firewalls", err)
+	}
+	fmt.Fprintf(s.in.stderr, "Asking %s to let %s join.\n", printable(address), s.Config.Host)
+	inviter := client.New(client.Config{URL: url.URL{Scheme: "https", Host: address}, TLS: trust})
+	defer inviter.CloseIdleConnections()
+	inviter.Timeout = changeTimeout
+	answer, err := inviter.Join(ctx, apitypes.JoinRequest{
+		Secret: invitation, Directory: s.Directory(), Name: s.Config.Name, NameGiven: s.in.args.Sets("name"), Host: s.Config.Host, Ports: s.Ports(), Time: time.Now(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := cluster.Probe(ctx, answer.Probe); err != nil {
+		return nil, fmt.Errorf("this machine cannot reach %w: open that in the firewalls, and repeat this command", err)
+	}
+	s.Join(answer.Name, answer.Voters)
+	secrets := &setup.Secrets{CA: []byte(answer.CA), CAKey: []byte(answer.CAKey)}
+	return secrets, json.Unmarshal(answer.Policy, &secrets.Policy)
 }
 
 // settleTime is how long a member may seem down only because the nodes have yet to hear of each other.
@@ -126,11 +119,13 @@ const settleTime = 5 * time.Second
 const voterPatience = time.Minute
 
 // awaitJoin waits until the cluster is as safe as its nodes allow, and then says how safe that is.
-func (s *setup) awaitJoin(ctx context.Context) error {
+func (s *machine) awaitJoin(ctx context.Context) error {
 	var copied time.Time
 	_, status, err := s.await(ctx, func(status apitypes.Status) string {
 		self := status.Members[slices.IndexFunc(status.Members, func(m apitypes.Member) bool { return m.Name == status.Node })]
 		anyDown := slices.ContainsFunc(status.Members, func(m apitypes.Member) bool { return m.State == health.Down && m.DownSeconds > settleTime.Seconds() })
+		// After a rescue, the copies of the lost nodes count as missing until there are enough nodes again.
+		isFilling := status.Degraded > 0 && (len(status.Members) >= status.WantedReplicas || slices.ContainsFunc(status.Members, func(m apitypes.Member) bool { return m.Incomplete > 0 }))
 		switch r := status.Rebalance; {
 		case r != nil && (r.Hold != "" || r.Left > 0 && anyDown && r.WaitReason != ""):
 			return ""
@@ -144,7 +139,7 @@ func (s *setup) awaitJoin(ctx context.Context) error {
 		case time.Since(copied) > voterPatience:
 		case self.Partitions == 0 || !anyDown && len(status.Moves) > 0:
 			return "waiting for this node's share of the keys"
-		case !anyDown && (status.Degraded > 0 || status.Replicas < min(status.WantedReplicas, len(status.Members))):
+		case !anyDown && (isFilling || status.Replicas < min(status.WantedReplicas, len(status.Members))):
 			return "copying keys"
 		case !anyDown && status.Replicas >= 3 && status.Survives == 0:
 			return "waiting for etcd to have three voters"
@@ -162,5 +157,6 @@ func (s *setup) awaitJoin(ctx context.Context) error {
 	for _, line := range lines {
 		fmt.Fprintln(s.in.stdout, printable(line))
 	}
+	fmt.Fprintf(s.in.stdout, "\nSo that commands go on when a node is down, keep this with the line from init:\n\n  export %s=%s\n", config.URLVariable, rules.Quote(rosterOf(status).urls()))
 	return nil
 }

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/daemon"
+
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/rules"
@@ -140,7 +142,7 @@ func awaitLock(ctx context.Context, in *invocation, l *client.Lock, wait time.Du
 // runLocked runs the command, renews the lease meanwhile, and releases the lock afterwards.
 func runLocked(ctx context.Context, in *invocation, l *client.Lock) error {
 	command, err := tether.Start(tether.Config{
-		Self: selfExecutable(), Args: in.words[1:], Env: slices.Concat(in.environ, []string{"FENCING_TOKEN=" + l.Token}),
+		Self: daemon.Executable(), Args: in.words[1:], Env: slices.Concat(in.environ, []string{"FENCING_TOKEN=" + l.Token}),
 		Stdin: in.stdin, Stdout: in.stdout, Stderr: in.stderr, Deadline: l.Expires.Add(-step(l)), Grace: step(l),
 	})
 	ctx = context.WithoutCancel(ctx) // signals are now the command's business

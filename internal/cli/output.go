@@ -1,14 +1,20 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/textfile"
 
 	"github.com/mattn/go-isatty"
 
@@ -23,6 +29,25 @@ func (in *invocation) advise(prefix string) {
 		in.note(doubt)
 	}
 }
+
+// withOutput runs a command whose standard output goes to the file of -to, if there is one. The file is replaced only if
+// the command succeeds. A shell's > would empty it first.
+func withOutput(mode fs.FileMode, run func(context.Context, *invocation) error) func(context.Context, *invocation) error {
+	return func(ctx context.Context, in *invocation) error {
+		if in.args.Own["to"] == nil {
+			return run(ctx, in)
+		}
+		if in.args.Last("to") == "" {
+			return usagef("-to needs the name of a file")
+		}
+		return archive.ReplaceFile(in.args.Last("to"), mode, func(w io.Writer) error {
+			in.stdout = w
+			return run(ctx, in)
+		})
+	}
+}
+
+var toFile = config.Flag{Name: "to", Placeholder: "FILE", Description: "write to this file; it is replaced only on success, and keeps its owner and mode"}
 
 func writeJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)
@@ -47,13 +72,4 @@ func showKey(key string) string {
 	return key
 }
 
-// printable replaces non-printable characters with spaces, so that text stays on one line and cannot control a
-// terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text)
-}
+func printable(text string) string { return textfile.Printable(text) }

@@ -25,6 +25,8 @@ func policyCommand(ctx context.Context, in *invocation) error {
 	switch {
 	case (verb == "apply") != (len(file) == 1):
 		return usagef("write 'estorajed policy apply FILE'; nothing else takes a file")
+	case in.args.Own["to"] != nil && verb != "" && verb != "token-file":
+		return usagef("-to goes with 'estorajed policy' and 'estorajed policy token-file'")
 	case in.args.On("dry-run") && verb != "apply", in.args.On("revive") && verb != "apply":
 		return usagef("-dry-run and -revive go with 'estorajed policy apply FILE'")
 	}
@@ -67,23 +69,31 @@ func explainOldNode(err error) error {
 	return err
 }
 
-func applyPolicy(ctx context.Context, in *invocation, t *target, path string) error {
+// readPolicy reads a file, or standard input.
+func (in *invocation) readPolicy(path string) (wanted *policy.Policy, text []byte, err error) {
 	source := in.stdin
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
-			return usageError{err}
+			return nil, nil, usageError{err}
 		}
 		defer f.Close()
 		source = f
 	}
-	text, err := io.ReadAll(io.LimitReader(source, 4*policy.BytesMax+1))
-	var wanted *policy.Policy
+	text, err = io.ReadAll(io.LimitReader(source, 4*policy.BytesMax+1))
 	if err == nil {
 		wanted, err = policy.Parse(text)
 	}
 	if err != nil {
-		return usagef("the policy %s: %s; nothing was changed", config.Quote(path), printable(err.Error()))
+		return nil, nil, usagef("the policy %s: %s; nothing was changed", config.Quote(path), printable(err.Error()))
+	}
+	return wanted, text, nil
+}
+
+func applyPolicy(ctx context.Context, in *invocation, t *target, path string) error {
+	wanted, text, err := in.readPolicy(path)
+	if err != nil {
+		return err
 	}
 	var first string // the text that the file was compared with
 	return editPolicy(ctx, in, t, func(p *policy.Policy) error {

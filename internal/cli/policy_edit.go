@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/rules"
+
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
@@ -58,7 +60,7 @@ func editPolicy(ctx context.Context, in *invocation, t *target, edit func(*polic
 		switch status := client.StatusOf(err); {
 		case err == nil:
 			printSpread(in, spread)
-			if commands := expireCommands(&old.Rules, &next.Rules); commands != "" {
+			if commands := rules.ExpireCommands(&old.Rules, &next.Rules); commands != "" {
 				in.note("keys that exist keep their deadline, or have none; to apply the new -expire to them: " + commands)
 			}
 			return nil

@@ -35,23 +35,34 @@ func printSettings(ctx context.Context, in *invocation) (err error) {
 	if err != nil {
 		return err
 	}
-	status, err := t.node.Status(ctx)
+	if in.args.Own["update"] != nil {
+		return updateSettings(ctx, in, t)
+	}
+	status, err := t.status(ctx)
 	if err != nil {
 		return err
 	}
 	if what == "ca" {
 		return printCA(ctx, in.stdout, t.node, status.CA)
 	}
-	if len(status.Members) == 0 {
-		return errors.New("the node does not know its cluster yet: repeat this when 'estorajed health' succeeds")
-	}
-	p.members, p.tls, p.tokens = status.Members, status.Members[0].Scheme == "https", status.Tokens != "" || status.Policy != 0
-	if slices.ContainsFunc(p.members, func(m apitypes.Member) bool { return m.Scheme != p.members[0].Scheme }) {
-		return errors.New("only some nodes speak TLS: repeat this when all have changed")
+	if err := p.learn(status); err != nil {
+		return err
 	}
 	fill := map[string]func() string{"caddy": p.caddy, "nginx": p.nginx, "haproxy": p.haproxy, "prometheus": p.prometheus}[what]
 	_, err = io.WriteString(in.stdout, fill())
 	return err
+}
+
+func (p *printing) learn(s apitypes.Status) error {
+	if len(s.Members) == 0 || s.Partitions == 0 && s.Waiting != "" {
+		return errors.New("the node does not know its cluster yet: repeat this when 'estorajed health' succeeds")
+	}
+	p.roster = rosterOf(s)
+	p.tls, p.tokens = p.nodes[0].Scheme == "https", s.Tokens != "" || s.Policy != 0
+	if slices.ContainsFunc(p.nodes, func(n apitypes.Node) bool { return n.Scheme != p.nodes[0].Scheme }) {
+		return errors.New("only some nodes speak TLS: repeat this when all have changed")
+	}
+	return nil
 }
 
 // printCA prints the CA with that pin. The node sends it along with its certificate, over a verified connection.

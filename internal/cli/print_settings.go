@@ -1,28 +1,22 @@
 package cli
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/packaging"
 )
 
 // A printing fills a cluster into the files of packaging/. Each result has the page, and TLS if the nodes do.
 type printing struct {
-	members     []apitypes.Member
+	roster
 	tls, tokens bool
 	caFile      string
 }
 
 func (p printing) caddy() string {
-	var nodes []string
-	for _, m := range p.members {
-		nodes = append(nodes, m.Address)
-	}
 	text := from(packaging.Caddy, "# Caddy 2.")
-	defaults := map[string]string{"NODES": strings.Join(nodes, " "), "UI": "on", "ADMIN": "localhost:2019"}
+	defaults := map[string]string{"NODES": p.addresses(), "UI": "on", "ADMIN": "localhost:2019"}
 	if p.tls {
 		defaults["SCHEME"], defaults["PORT"], defaults["TLS"] = "https", "8443", "on"
 		text = replaceAll(text, `(?m)^(# BALANCER_CERTS|\ttls_client_auth) .*\n`, "")
@@ -37,11 +31,13 @@ func (p printing) caddy() string {
 
 func (p printing) nginx() string {
 	text := strings.ReplaceAll(from(packaging.Nginx, "# Debian gives"), "#page ", "")
-	text = strings.Replace(text, "_tries 3;", fmt.Sprint("_tries ", len(p.members), ";"), 1)
-	if p.tls {
-		text = strings.NewReplacer("#tls ", "", "listen 8080;", "listen 8443 ssl;", "proxy_pass http:", "proxy_pass https:", printedCAFile, p.caFile).Replace(text)
+	if p.hasIPv6() {
+		text = strings.Replace(text, "\tlisten 8080;\n", "\tlisten 8080;\n\tlisten [::]:8080;\n", 1)
 	}
-	return p.balancerHead("/etc/nginx/conf.d/estorajed.conf", "/etc/nginx/site/tls.crt and tls.key") + p.withMembers(text)
+	if p.tls {
+		text = strings.NewReplacer("#tls ", "", "8080;", "8443 ssl;", "proxy_pass http:", "proxy_pass https:", printedCAFile, p.caFile).Replace(text)
+	}
+	return p.balancerHead("/etc/nginx/conf.d/estorajed.conf", "/etc/nginx/site/tls.crt and tls.key") + p.withNodes("nginx", text, exampleNodes)
 }
 
 func (p printing) haproxy() string {
@@ -49,7 +45,10 @@ func (p printing) haproxy() string {
 	if p.tls {
 		text = strings.NewReplacer("#tls ", "", "\tbind :8080\n", "", printedCAFile, p.caFile).Replace(text)
 	}
-	return p.balancerHead("/etc/haproxy/haproxy.cfg", "/etc/haproxy/site.pem, both in that one file") + p.withMembers(text)
+	if p.hasIPv6() {
+		text = replaceAll(text, `(?m)^\tbind :(\d+)`, "\tbind :::$1 v4v6")
+	}
+	return p.balancerHead("/etc/haproxy/haproxy.cfg", "/etc/haproxy/site.pem, both in that one file") + p.withNodes("haproxy", text, exampleNodes)
 }
 
 func (p printing) prometheus() string {
@@ -64,37 +63,25 @@ func (p printing) prometheus() string {
 		head += "# /etc/prometheus/estorajed.token must hold a token: estorajed token prometheus -metrics\n"
 		text = strings.ReplaceAll(text, "#authorization:", "authorization:")
 	}
-	return head + "#\n" + p.withMembers(text)
+	return head + p.rosterLines() + p.withNodes("prometheus", text, exampleNodes)
 }
 
 // balancerHead says where a balancer's settings go, and which files they need.
 func (p printing) balancerHead(file, certificate string) string {
-	head := "# Written by 'estorajed print'. Save this as " + file + ", and print it anew when the nodes change.\n"
+	head := "# Written by 'estorajed print'. Save this as " + file + ".\n"
 	if p.tls {
 		head += "# The balancer's own certificate and key go to " + certificate + ".\n" +
 			"# Bring them, or run 'estorajed certs -certs=site balancer=ADDRESS'. Never sign them with the cluster's CA.\n" + p.caLine()
 	}
-	return head + "#\n"
+	return head + p.rosterLines()
+}
+
+func (p printing) rosterLines() string {
+	return "# With this line, 'estorajed print -update' and estorajed-follow.timer keep the nodes current. Your edits stay.\n" + p.line() + "\n#\n"
 }
 
 func (p printing) caLine() string {
 	return "# " + p.caFile + " must hold the cluster's CA: estorajed print ca\n"
-}
-
-// exampleNode matches a line with one of the files' three nodes, and in YAML the rest of its entry.
-var exampleNode = regexp.MustCompile(`(?m)^.*10\.0\.0\.[123]:8000.*\n(?: {8}.*\n)*`)
-
-// withMembers repeats the first node's lines for each member, and drops those of the other two.
-func (p printing) withMembers(text string) string {
-	return exampleNode.ReplaceAllStringFunc(text, func(lines string) string {
-		var all strings.Builder
-		if strings.Contains(lines, "10.0.0.1:") {
-			for _, m := range p.members {
-				all.WriteString(strings.NewReplacer("10.0.0.1:8000", m.Address, "node_1", m.Name).Replace(lines))
-			}
-		}
-		return all.String()
-	})
 }
 
 // from cuts off the start of a file, which says how to fill it in by hand.
@@ -103,3 +90,16 @@ func from(file, start string) string { return file[strings.Index(file, start):] 
 func replaceAll(text, pattern, replacement string) string {
 	return regexp.MustCompile(pattern).ReplaceAllString(text, replacement)
 }
+
+// exampleNodes are those of the files in packaging/.
+var exampleNodes = parseRoster("# estorajed cluster : node_1=http://10.0.0.1:8000 node_2=http://10.0.0.2:8000 node_3=http://10.0.0.3:8000")
+
+func (r roster) addresses() string {
+	var list []string
+	for _, n := range r.nodes {
+		list = append(list, n.Address)
+	}
+	return strings.Join(list, " ")
+}
+
+func (r roster) hasIPv6() bool { return strings.Contains(r.addresses(), "[") }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"time"
 
@@ -30,7 +31,7 @@ func writeReport(ctx context.Context, in *invocation) error {
 	}
 	if path == "-" {
 		_, err = in.stdout.Write(archive)
-	} else if err = writeNewFile(path, archive); err == nil {
+	} else if err = writeNewFile(path, archive, 0o644); err == nil {
 		fmt.Fprintf(in.stdout, "Wrote %s. It has no secrets, keys or values.\n", printable(path))
 	}
 	if err != nil {
@@ -42,13 +43,13 @@ func writeReport(ctx context.Context, in *invocation) error {
 	return nil
 }
 
-func writeNewFile(path string, content []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+func writeNewFile(path string, content []byte, mode fs.FileMode) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return errors.Unwrap(err)
 	}
 	_, err = f.Write(content)
-	if err = errors.Join(err, f.Close()); err != nil {
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		os.Remove(path)
 	}
 	return err

@@ -1,21 +1,17 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
+	"github.com/estorajed/estorajed/internal/daemon"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
-	"github.com/estorajed/estorajed/internal/node"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // rescue is the last resort after etcd has permanently lost its majority. It creates a new etcd cluster on a surviving
@@ -24,11 +20,7 @@ func rescue(ctx context.Context, in *invocation) error {
 	if in.args.On("rejoin") {
 		return rejoin(in)
 	}
-	var loss fmt.Stringer
-	err := onStoppedNode(in, func(c node.Config) (err error) {
-		loss, err = node.Rescue(ctx, c, in.words, in.args.On("yes"))
-		return err
-	})
+	loss, err := daemon.Rescue(ctx, in.process(), in.words, in.args.On("yes"))
 	if err != nil {
 		return usageError{err}
 	}
@@ -51,7 +43,7 @@ func rescue(ctx context.Context, in *invocation) error {
 // warnOfRevival returns a line if the cluster holds a policy. The lost nodes may have been the majority that saved its
 // last change.
 func warnOfRevival(c config.Config) string {
-	if !hasPolicy(c) {
+	if !daemon.Inspect(c).HasPolicy {
 		return ""
 	}
 	state := "are lost"
@@ -69,42 +61,9 @@ func rejoin(in *invocation) error {
 		fmt.Fprintln(in.stdout, "nothing was changed yet. To put this node's etcd files aside, so that it gets them anew from the other voters, repeat the command with -yes.")
 		return errReported
 	}
-	if err := onStoppedNode(in, node.Rejoin); err != nil {
+	if err := daemon.Rejoin(in.process()); err != nil {
 		return usageError{err}
 	}
 	fmt.Fprintln(in.stdout, "this node can start again. It has all its keys, and will use the etcd of the other nodes.")
 	return nil
-}
-
-// onStoppedNode locks the data directory while work runs, as its owner.
-func onStoppedNode(in *invocation, work func(node.Config) error) (err error) {
-	c := in.config
-	if _, err := os.Stat(c.DataPath); err != nil {
-		return fmt.Errorf("the data directory %s: %w", c.DataPath, err)
-	}
-	owner := becomeOwner(c)
-	defer func() { err = owner.explain(err) }()
-	directory, err := datadir.Open(c.DataPath)
-	if err != nil {
-		return err
-	}
-	defer directory.Close()
-	defer func() { err = cmp.Or(err, owner.handOver(directory.Path)) }()
-	storedName := ""
-	if directory.Identity != nil {
-		storedName = directory.Identity.Name
-	}
-	if c, err = c.WithName(storedName, ""); err != nil {
-		return err
-	}
-	nc := nodeConfig(c, in.build)
-	nc.Directory, nc.Logger = directory, hclog.NewNullLogger()
-	if c.UsesPeerTLS() {
-		certificates, err := renewAndOpen(c, in.getenv)
-		if err != nil {
-			return err
-		}
-		nc.Network = security.NewNetwork(certificates, false, func(string, error) {})
-	}
-	return work(nc)
 }

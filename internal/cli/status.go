@@ -63,7 +63,7 @@ func (in *invocation) show(ctx context.Context, fetch func() (value any, asText 
 // fetchOverview asks a node for the cluster's status. It then asks the remaining members for their own status, skipping
 // those that are down. Request rates are computed since prev, the previous overview, which may be nil.
 func fetchOverview(ctx context.Context, t *target, prev *overview.Cluster) (*overview.Cluster, error) {
-	own, err := t.node.Status(ctx)
+	own, err := t.status(ctx)
 	if err != nil && t.turn(ctx) {
 		own, err = t.node.Status(ctx)
 	}

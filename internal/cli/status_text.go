@@ -23,6 +23,9 @@ func writeOverview(w io.Writer, o *overview.Cluster, adminPort int) error {
 	}
 	for _, advice := range o.NextSteps() {
 		fmt.Fprintln(w, printable(advice.Text))
+		if advice.Command != "" {
+			fmt.Fprintln(w, "    "+printable(advice.Command))
+		}
 	}
 	for _, advice := range o.WaysOut(adminPort) {
 		fmt.Fprintf(w, "%s\n    %s\n", printable(advice.Text), printable(advice.Command))
@@ -32,6 +35,9 @@ func writeOverview(w io.Writer, o *overview.Cluster, adminPort int) error {
 		return err
 	}
 	fmt.Fprintf(w, "\n%s\n%s\n", printable(o.EtcdSummary()), o.RingSummary())
+	if backup := o.BackupSummary(); backup != "" {
+		fmt.Fprintln(w, printable(backup))
+	}
 	return cmp.Or(writePrefixes(w, o.Prefixes), writeMoves(w, o))
 }
 

@@ -6,13 +6,15 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
-	"net/netip"
+	"net/http"
 	"net/url"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/daemon"
 
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
@@ -80,6 +82,10 @@ type target struct {
 	cas          *x509.CertPool         // nil unless -cacert is a file
 	pin          *security.Pin          // nil unless -cacert is a hash
 	members      map[apitypes.Node]client.Client
+	header       http.Header // for each request
+
+	cache string // see invocation.rosterCache
+	known roster // what that file has
 }
 
 // findTarget returns the node that the command is to ask.
@@ -90,6 +96,7 @@ func findTarget(in *invocation) (*target, error) {
 	t, err := selectTarget(in)
 	if err == nil {
 		t.choose(context.Background())
+		t.recall(context.Background(), in)
 	}
 	if err != nil || t.url.Scheme != "http" || !t.config.Setting("host").OnCommandLine() {
 		return t, err
@@ -104,7 +111,7 @@ func findTarget(in *invocation) (*target, error) {
 	if installed.Certificates == "" {
 		return nil, err
 	}
-	if t.certificates, err = openCertificates(installed); err != nil {
+	if t.certificates, err = daemon.OpenCertificates(installed); err != nil {
 		return nil, err
 	}
 	t.url.Scheme = "https"
@@ -118,10 +125,13 @@ func selectTarget(in *invocation) (t *target, err error) {
 		return nil, usagef("-url is empty: write it like http://h1:8000") // an unset variable must not select the local node
 	}
 	t = &target{config: in.config, byURL: in.givenURL() != "", members: map[apitypes.Node]client.Client{}}
+	if in.command.name == "recover" {
+		t.header = http.Header{apitypes.RecoverHeader: {"1"}}
+	}
 	if t.token, err = in.clientToken(); err != nil {
 		return nil, err
 	}
-	if t.certificates, err = openCertificates(in.config); err != nil {
+	if t.certificates, err = daemon.OpenCertificates(in.config); err != nil {
 		return nil, err
 	}
 	if ca := cmp.Or(in.args.Last("cacert"), in.getenv(config.CACertVariable)); security.IsPin(config.TrimValue(ca)) {
@@ -151,7 +161,7 @@ func selectTarget(in *invocation) (t *target, err error) {
 			t.config, err = c.WithName("", hostname)
 		}
 		if err == nil {
-			u.Host = apiAddress(t.config)
+			u.Host = daemon.APIAddress(t.config)
 		}
 	}
 	if err != nil {
@@ -196,30 +206,6 @@ func (in *invocation) givenURL() string {
 		return u
 	}
 	return in.getenv(config.URLVariable)
-}
-
-// apiAddress returns the address of the API of the node with these settings.
-//
-// -host on the command line names the machine to ask. In a file or in the environment, it describes the node on this
-// machine, which is then asked where it listens. A container's health check relies on that: the name by which peers know
-// the node may not resolve before it is ready.
-func apiAddress(c config.Config) string {
-	if c.Setting("host").OnCommandLine() && !c.Setting("bind").OnCommandLine() {
-		return listenAddress(c.Host, c.Port)
-	}
-	return listenAddress(c.Bind, c.Port)
-}
-
-// listenAddress returns the address at which this machine reaches a port that is bound to host.
-func listenAddress(host string, port int) string {
-	host = cmp.Or(host, "127.0.0.1")
-	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {
-		host = "127.0.0.1"
-		if a.Is6() {
-			host = "::1"
-		}
-	}
-	return net.JoinHostPort(host, strconv.Itoa(port))
 }
 
 // parseURL parses one URL of -url. Its errors do not repeat a URL that may hold a password.
@@ -284,7 +270,7 @@ func (t *target) connect(u url.URL, token string) client.Client {
 	case t.certificates != nil:
 		tlsConfig = t.certificates.ClientConfig(u.Hostname())
 	}
-	settings := client.Config{URL: u, TLS: tlsConfig, Token: token, Conns: archive.Requests}
+	settings := client.Config{URL: u, TLS: tlsConfig, Token: token, Header: t.header, Conns: archive.Requests}
 	if t.isNodeToken && token != "" {
 		settings.Renew = func() string { return cmp.Or(datadir.ReadToken(t.config.DataPath, u.Host), token) }
 	}

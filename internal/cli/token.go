@@ -1,14 +1,14 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/daemon"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
@@ -63,6 +63,9 @@ func makeToken(ctx context.Context, in *invocation) error {
 	if secret == "" {
 		return err
 	}
+	if err != nil && a.Own["to"] != nil {
+		return fmt.Errorf("%w; the file is unchanged, so revoke %s if it exists", err, t.Name)
+	}
 	if _, printErr := fmt.Fprintln(in.stdout, line+secret); printErr != nil {
 		return fmt.Errorf("the token %s was made, but cannot be printed: %w; revoke it", t.Name, printErr)
 	}
@@ -77,15 +80,11 @@ func makeToken(ctx context.Context, in *invocation) error {
 
 // exportLine returns the shell line that lets commands on any machine reach the cluster. A token must follow it.
 func exportLine(ctx context.Context, in *invocation, t *target) (string, error) {
-	s, err := t.node.Status(ctx)
+	s, err := t.status(ctx)
 	if err != nil {
 		return "", err
 	}
-	var urls []string
-	for _, m := range s.Members {
-		urls = append(urls, cmp.Or(m.Scheme, "http")+"://"+m.Address)
-	}
-	line := "export " + config.URLVariable + "=" + rules.Quote(strings.Join(urls, ","))
+	line := "export " + config.URLVariable + "=" + rules.Quote(rosterOf(s).urls())
 	if s.CA != "" {
 		line += " " + config.CACertVariable + "=" + rules.Quote(s.CA)
 	} else if t.url.Scheme == "https" {
@@ -103,9 +102,9 @@ func tokenFile(in *invocation) (string, error) {
 		return "", err
 	case typed && (c.TokenFile == "" || in.args.Own["url"] != nil):
 		return "", errors.New("give either the path of a file with -token-file, or a cluster")
-	case typed && hasPolicy(c):
+	case typed && daemon.Inspect(c).HasPolicy:
 		in.note("this machine's cluster holds its tokens, and ignores that file; without -token-file, the token is made for the cluster")
-	case !typed && (in.args.Own["url"] != nil || hasPolicy(c)):
+	case !typed && (in.args.Own["url"] != nil || daemon.Inspect(c).HasPolicy):
 		return "", nil
 	}
 	return c.TokenFile, nil

@@ -1,4 +1,4 @@
-package cli
+package daemon
 
 import (
 	"cmp"
@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/textfile"
+
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/estorajed/estorajed/internal/cluster"
@@ -24,24 +26,6 @@ import (
 // the CA's key lies beside the certificate, so a short life protects nothing.
 const lifetimeVariable = "TEST_CERTIFICATE_LIFETIME"
 
-// usesOwnFolder reports whether -certs is the folder for certificates in the data directory.
-func usesOwnFolder(c config.Config) bool {
-	given, err1 := os.Stat(c.Certificates)
-	own, err2 := os.Stat(filepath.Join(c.DataPath, datadir.CertsFolder))
-	return err1 == nil && err2 == nil && os.SameFile(given, own)
-}
-
-// signsItself reports whether the node with these settings signs its own certificate.
-func signsItself(c config.Config) bool {
-	return usesOwnFolder(c) && security.HoldsCAKey(c.Certificates)
-}
-
-// requiresTokens returns -require-tokens. Release 0.5 did not write that setting, so it also follows from a CA of init
-// in a file of settings.
-func requiresTokens(c config.Config) bool {
-	return c.RequireTokens || c.Setting("require-tokens").IsDefault() && c.Setting("certs").InFile() && security.HasClusterCA(c.Certificates)
-}
-
 // explainLostDisk returns an error if the settings look like those of init or join, but their CA is gone. With
 // certificates from anywhere else, the settings of 0.5 would make an open cluster. A directory that has served with such
 // certificates belongs to settings that were written by hand.
@@ -52,35 +36,36 @@ func explainLostDisk(c config.Config) error {
 	wasOwn := isMissing && c.Setting("initialCluster").InFile() && filepath.Base(c.Certificates) == datadir.CertsFolder && filepath.Dir(c.Certificates) != filepath.Dir(c.File)
 	identity := datadir.PeekIdentity(c.DataPath)
 	switch {
-	case !c.Setting("certs").InFile() || c.Certificates != own && !wasOwn || c.TokenFile != "" || c.TLS == config.TLSMutual:
+	case c.Secret != "" || !c.Setting("certs").InFile() || c.Certificates != own && !wasOwn || c.TokenFile != "" || c.TLS == config.TLSMutual:
 	case isMissing && (c.RequireTokens || identity.HasPolicy()):
-		return lostDiskError(c)
+		return LostDiskError(c)
 	case c.Setting("require-tokens").IsDefault() && !security.HasClusterCA(c.Certificates) && (identity == nil || !identity.Initialized && !identity.HasPolicy()):
-		return usagef("%w; if neither init nor join has written these settings, say whether clients need tokens, with require-tokens", lostDiskError(c))
+		return Usagef("%w; if neither init nor join has written these settings, say whether clients need tokens, with require-tokens", LostDiskError(c))
 	}
 	return nil
 }
 
-func lostDiskError(c config.Config) error {
-	return usagef("this machine has the settings of a node, but %s lacks its files, so nothing was changed: mount its disk; if that is lost, %s; "+
-		"if all nodes are lost, replace the settings initialCluster, add and certs by 'require-tokens: true', and run 'estorajed init'", printable(c.DataPath), cluster.RejoinHint(cmp.Or(c.Name, "NAME"), true))
+// LostDiskError says what to do on a machine that has the settings of a node, but not its files.
+func LostDiskError(c config.Config) error {
+	return Usagef("this machine has the settings of a node, but %s lacks its files, so nothing was changed: mount its disk; if that is lost, %s; "+
+		"if all nodes are lost, run 'estorajed init' with -secret and -initialCluster, or else replace the settings initialCluster, add and certs by 'require-tokens: true' first", textfile.Printable(c.DataPath), cluster.RejoinHint(cmp.Or(c.Name, "NAME"), true))
 }
 
 // signerOf returns the signer of a node whose name is known.
 func signerOf(c config.Config, getenv func(string) string) security.Signer {
 	hosts := slices.DeleteFunc(slices.Concat([]string{c.Host, c.Self().Host}, c.AllowHosts), func(host string) bool { return host == "" })
 	lifetime, _ := time.ParseDuration(getenv(lifetimeVariable))
-	return security.Signer{Folder: c.Certificates, Holder: security.Holder{Name: c.Name, Hosts: nodeHosts(c.Name, slices.Compact(hosts)...)}, Lifetime: lifetime}
+	return security.Signer{Folder: c.Certificates, Holder: security.Holder{Name: c.Name, Hosts: NodeHosts(c.Name, slices.Compact(hosts)...)}, Lifetime: lifetime}
 }
 
-// renewAndOpen is openCertificates for the process that has locked the data directory. It first renews the node's own
+// renewAndOpen is OpenCertificates for the process that has locked the data directory. It first renews the node's own
 // certificate. A failure to do so, as on a full disk, counts only if the old certificate cannot be used.
 func renewAndOpen(c config.Config, getenv func(string) string) (*security.Certificates, error) {
 	var renewErr error
-	if signsItself(c) {
+	if Inspect(c).SignsItself {
 		_, renewErr = signerOf(c, getenv).Renew(time.Now())
 	}
-	certificates, err := openCertificates(c)
+	certificates, err := OpenCertificates(c)
 	if err != nil && renewErr != nil {
 		err = c.Setting("certs").WrapError(fmt.Errorf("cannot sign this node's certificate: %w", renewErr))
 	}
@@ -104,7 +89,7 @@ func keepSigning(c config.Config, getenv func(string) string, logger hclog.Logge
 	})
 	return func(result error) {
 		stop()
-		if _, removed := result.(removedError); !removed {
+		if removed, _ := result.(RemovedError); !removed.isSpent {
 			return // without waiting, as the disk may hang
 		}
 		running.Wait()
@@ -113,9 +98,23 @@ func keepSigning(c config.Config, getenv func(string) string, logger hclog.Logge
 			return
 		}
 		logger.Info("this node was removed, and has erased its own key and the CA's")
+		if c.Secret != "" {
+			logger.Warn("the file of -secret still opens the cluster: delete it from this machine", "file", c.Secret)
+		}
 	}
 }
 
 // errKeysErased is the result of each later start of such a node.
-var errKeysErased = removedError{errors.New("this node was removed from its cluster, and has erased its keys: to join again, empty the data directory; " +
+var errKeysErased = RemovedError{error: errors.New("this node was removed from its cluster, and has erased its keys: to join again, empty the data directory; " +
 	"if the removal was a mistake of 'estorajed rescue', copy certs/ca.key from another node's data directory")}
+
+// NodeHosts returns the hosts that a node's certificate must cover. These are the given hosts, the node's name and the
+// loopback addresses. The name and the loopback addresses let subcommands connect from the node's own machine.
+func NodeHosts(name string, hosts ...string) []string {
+	for _, extra := range []string{name, "localhost", "127.0.0.1", "::1"} {
+		if _, err := config.ParseHost(extra); err == nil && !slices.Contains(hosts, extra) {
+			hosts = append(hosts, extra)
+		}
+	}
+	return hosts
+}

@@ -1,11 +1,13 @@
-package cli
+package daemon
 
 import (
 	"context"
 	"fmt"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/daemon"
+	"github.com/estorajed/estorajed/internal/textfile"
+
+	systemd "github.com/coreos/go-systemd/v22/daemon"
 
 	"github.com/estorajed/estorajed/internal/node"
 	"github.com/estorajed/estorajed/internal/sleep"
@@ -31,26 +33,26 @@ const handoverExtension = 3 * time.Minute
 // Handing over partitions before a stop can take a long time. During the handover, every report extends systemd's
 // timeout. The context stopping ends when the shutdown begins.
 func reportToSystemd(ctx, stopping context.Context, n *node.Node, drainDelay time.Duration) {
-	if sent, _ := daemon.SdNotify(false, "STATUS="+printable(n.Condition())); !sent {
+	if sent, _ := systemd.SdNotify(false, "STATUS="+textfile.Printable(n.Condition())); !sent {
 		return
 	}
 	interval := reportInterval
-	if limit, err := daemon.SdWatchdogEnabled(false); err == nil && limit > 0 {
+	if limit, err := systemd.SdWatchdogEnabled(false); err == nil && limit > 0 {
 		interval = min(interval, limit/2)
 	}
 	readyAt := time.Now().Add(readyDelayMax)
 	for announced := false; ; {
-		state := "STATUS=" + printable(n.Condition())
+		state := "STATUS=" + textfile.Printable(n.Condition())
 		if !n.DiskHangs() {
-			state = daemon.SdNotifyWatchdog + "\n" + state
+			state = systemd.SdNotifyWatchdog + "\n" + state
 		}
 		if !announced && time.Now().After(readyAt) && stopping.Err() == nil {
-			state, announced = state+"\n"+daemon.SdNotifyReady, true
+			state, announced = state+"\n"+systemd.SdNotifyReady, true
 		}
 		if n.Leaving() {
 			state += extendTimeoutLine(drainDelay + handoverExtension)
 		}
-		daemon.SdNotify(false, state)
+		systemd.SdNotify(false, state)
 		if sleep.For(ctx, interval) != nil {
 			return
 		}
@@ -60,7 +62,7 @@ func reportToSystemd(ctx, stopping context.Context, n *node.Node, drainDelay tim
 // stoppingMessage returns the message that announces the node's shutdown to systemd. The message also asks systemd to
 // wait for the drain delay plus one minute, even if that exceeds the unit's TimeoutStopSec.
 func stoppingMessage(drainDelay time.Duration) string {
-	return daemon.SdNotifyStopping + extendTimeoutLine(drainDelay+time.Minute)
+	return systemd.SdNotifyStopping + extendTimeoutLine(drainDelay+time.Minute)
 }
 
 // extendTimeoutLine returns the line that asks systemd for more time, counted from now.

@@ -1,10 +1,9 @@
-package cli
+package daemon
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os/exec"
 	"strings"
 	"time"
@@ -12,9 +11,9 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 )
 
-// readDatabaseCommand is an internal subcommand that reads etcd's database to check it for damage. The daemon runs the
+// ReadDatabaseCommand is an internal subcommand that reads etcd's database to check it for damage. The daemon runs the
 // subcommand in a child process, because reading a single corrupt page may cause a crash.
-const readDatabaseCommand = "read-etcd-database"
+const ReadDatabaseCommand = "read-etcd-database"
 
 const readDatabaseTimeout = time.Minute // timeout for reading the database, which is at most 512 MiB
 
@@ -22,7 +21,7 @@ const readDatabaseTimeout = time.Minute // timeout for reading the database, whi
 func checkDatabase(name string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), readDatabaseTimeout)
 	defer cancel()
-	return findDamage(name, exec.CommandContext(ctx, selfExecutable(), readDatabaseCommand, name))
+	return findDamage(name, exec.CommandContext(ctx, Executable(), ReadDatabaseCommand, name))
 }
 
 // findDamage runs the child process that reads the database. It reports damage only if the child exits on its own with
@@ -37,11 +36,5 @@ func findDamage(name string, cmd *exec.Cmd) error {
 	return fmt.Errorf("%s: %s", name, firstLine)
 }
 
-// runReadDatabase is the main function of the child process.
-func runReadDatabase(name string, stderr io.Writer) int {
-	if err := cluster.ReadDatabase(name); err != nil {
-		fmt.Fprintln(stderr, err)
-		return exitFailure
-	}
-	return exitSuccess
-}
+// ReadDatabase is the work of the child process.
+func ReadDatabase(name string) error { return cluster.ReadDatabase(name) }

@@ -1,4 +1,4 @@
-package cli
+package daemon
 
 import (
 	"cmp"
@@ -112,7 +112,7 @@ func (r *reloader) reload() {
 	if len(needRestart) > 0 {
 		r.logger.Warn("some changed settings take effect only after a restart", "settings", strings.Join(needRestart, ", "))
 	}
-	if commands := expireCommands(&r.rules, &c.Rules); r.setRules(c.Rules) && commands != "" {
+	if commands := rules.ExpireCommands(&r.rules, &c.Rules); r.setRules(c.Rules) && commands != "" {
 		r.logger.Warn("a rule of -expire has changed, but existing keys keep their deadline, or have no deadline; once all nodes have the rule, a command applies it to them", "command", commands)
 	}
 	r.rules = c.Rules

@@ -1,4 +1,4 @@
-package cli
+package daemon
 
 import (
 	"errors"
@@ -12,15 +12,17 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/estorajed/estorajed/internal/textfile"
+
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
 )
 
-// An owner is the user who owns a data directory that root works in. Root must leave no files there that this user's
+// An Owner is the user who owns a data directory that root works in. Root must leave no files there that this user's
 // service cannot open. So the process becomes that user, or stays root and hands its files over at the end.
 //
 // The zero value means that the process is not root's, or that the directory is.
-type owner struct {
+type Owner struct {
 	name      string
 	uid, gid  int
 	groups    []int
@@ -29,8 +31,8 @@ type owner struct {
 }
 
 // becomeOwner makes a process of root continue as the owner of the data directory, unless the settings need root.
-func becomeOwner(c config.Config) owner {
-	o := findOwner(c.DataPath)
+func becomeOwner(c config.Config) Owner {
+	o := FindOwner(c.DataPath)
 	if o.uid != 0 && o.needsRoot == "" {
 		o.try(func() { o.needsRoot = findObstacle(c) })
 		o.become()
@@ -38,14 +40,15 @@ func becomeOwner(c config.Config) owner {
 	return o
 }
 
-func findOwner(dataPath string) (o owner) {
+// FindOwner returns the owner of a data directory.
+func FindOwner(dataPath string) (o Owner) {
 	if os.Geteuid() != 0 {
-		return owner{}
+		return Owner{}
 	}
 	if o.uid, o.gid = datadir.Owner(dataPath); o.uid == 0 {
 		var folder syscall.Stat_t
 		if syscall.Stat(dataPath, &folder) != nil || folder.Uid == 0 {
-			return owner{}
+			return Owner{}
 		}
 		o.uid, o.gid, o.needsRoot = int(folder.Uid), int(folder.Gid), "the node's files belong to root"
 	}
@@ -68,13 +71,13 @@ func findOwner(dataPath string) (o owner) {
 		canEnter = err == nil
 	})
 	if !canEnter {
-		return owner{} // no service runs there as that user
+		return Owner{} // no service runs there as that user
 	}
 	return o
 }
 
 // try calls f with the user's permissions. It does nothing if a container forbids that.
-func (o *owner) try(f func()) {
+func (o *Owner) try(f func()) {
 	groups, _ := syscall.Getgroups()
 	gid := os.Getegid()
 	if syscall.Setgroups(o.groups) == nil && syscall.Setegid(o.gid) == nil && syscall.Seteuid(o.uid) == nil {
@@ -84,13 +87,13 @@ func (o *owner) try(f func()) {
 }
 
 // become gives up root for good, unless root is needed.
-func (o *owner) become() {
+func (o *Owner) become() {
 	o.switched = o.uid != 0 && o.needsRoot == "" && syscall.Setgroups(o.groups) == nil && syscall.Setgid(o.gid) == nil && syscall.Setuid(o.uid) == nil
 }
 
 // findObstacle names a configured file or port that this process may not open, or returns "".
 func findObstacle(c config.Config) string {
-	files := []string{c.File, c.TokenFile} // a reload reads c.File again
+	files := []string{c.File, c.TokenFile, c.Secret} // a reload reads c.File again
 	if c.Certificates != "" {
 		files = append(files, filepath.Join(c.Certificates, "tls.key"), filepath.Join(c.Certificates, "tls.crt"), filepath.Join(c.Certificates, "ca.crt"))
 	}
@@ -98,7 +101,7 @@ func findObstacle(c config.Config) string {
 		if f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0); err == nil {
 			f.Close()
 		} else if errors.Is(err, fs.ErrPermission) {
-			return "the owner may not read " + printable(name)
+			return "the owner may not read " + textfile.Printable(name)
 		}
 	}
 	for _, port := range []int{c.Port, c.PeerPort, c.AdminPort, c.EtcdClientPort, c.EtcdPeerPort} {
@@ -115,9 +118,9 @@ func findObstacle(c config.Config) string {
 	return ""
 }
 
-// handOver gives the owner what a process that stayed root has created. Only a process that could open the data
+// HandOver gives the owner what a process that stayed root has created. Only a process that could open the data
 // directory may call it.
-func (o *owner) handOver(dataPath string) error {
+func (o *Owner) HandOver(dataPath string) error {
 	if o.uid == 0 || o.switched {
 		return nil
 	}
@@ -128,7 +131,7 @@ func (o *owner) handOver(dataPath string) error {
 }
 
 // explain names the switch in an error about permissions, which would otherwise puzzle root.
-func (o *owner) explain(err error) error {
+func (o *Owner) explain(err error) error {
 	// Most errors of a start are sentences, and wrap no cause.
 	if text := fmt.Sprint(err); o.switched && (strings.Contains(text, "permission") || strings.Contains(text, "not permitted") || strings.Contains(text, "may not read") || strings.Contains(text, "privileges")) {
 		return fmt.Errorf("%w (started as root, this process runs as the user %s, who owns the data directory)", err, o.name)
