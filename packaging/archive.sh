@@ -12,7 +12,7 @@ top=$stage/$name
 install -D "$4" "$top/estorajed"
 # The files keep their paths, so that the links of the manual work.
 cp -R --parents estorajed.service dashboards/*.md dashboards/grafana/*.json dashboards/prometheus/rules.yml \
-	packaging/README.md packaging/docs packaging/Caddyfile packaging/nginx.conf packaging/haproxy.cfg "$top"
+	packaging/README.md packaging/docs packaging/Caddyfile packaging/nginx.conf packaging/haproxy.cfg packaging/*.yml "$top"
 cp packaging/deb/estorajed.8 packaging/deb/estorajed.yaml packaging/deb/completion.* packaging/deb/copyright "$top"
 packaging/licenses.sh "$1" "$2" >"$top/THIRD-PARTY-LICENSES"
 

@@ -427,6 +427,27 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcertificateexpires
           dashboard: '/d/estorajed-runtime?viewPanel=16&var-job={{ $labels.job | urlquery }}'
 
+      - alert: EstorajedBalancerCertificateExpires
+        expr: max by (job, balancer) (estorajed_balancer_tls_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The certificate of the balancer on {{ $labels.balancer }} expires in {{ $value | humanizeDuration }}.'
+          description: 'After that, clients refuse it.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancercertificateexpires
+          dashboard: '/d/estorajed-runtime?viewPanel=17&var-job={{ $labels.job | urlquery }}'
+
+      # The nodes remember the last backup, so this fires even if the machine that made it is gone.
+      - alert: EstorajedBackupsStopped
+        expr: time() - max by (job) (estorajed_backup_timestamp_seconds) > 36 * 3600
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The last verified backup is {{ $value | humanizeDuration }} old.'
+          description: 'Later writes would not survive the loss of the cluster.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbackupsstopped
+          dashboard: '/d/estorajed-runtime?viewPanel=18&var-job={{ $labels.job | urlquery }}'
+
       - alert: EstorajedFileDescriptorsLow
         expr: process_open_fds{job=~"estorajed.*"} / process_max_fds > 0.8
         for: 10m

@@ -609,6 +609,35 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedCertificateExpires",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
 
+  - name: "One balancer's certificate expires in 29 days. Another's was renewed, but a node that is cut off does not know."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_balancer_tls_expiry_timestamp_seconds{job="estorajed",instance="node_1",balancer="h8"}', values: '2505600x60'}
+      - {series: 'estorajed_balancer_tls_expiry_timestamp_seconds{job="estorajed",instance="node_1",balancer="h9"}', values: '2678400x60'}
+      - {series: 'estorajed_balancer_tls_expiry_timestamp_seconds{job="estorajed",instance="node_2",balancer="h9"}', values: '86400x60'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: EstorajedBalancerCertificateExpires}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedBalancerCertificateExpires",alertstate="firing",balancer="h8",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "The last backup becomes 36 hours old after 20 minutes. A node that is cut off knows only an older one."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_backup_timestamp_seconds{job="estorajed",instance="node_1"}', values: '-128400x60'}
+      - {series: 'estorajed_backup_timestamp_seconds{job="estorajed",instance="node_2"}', values: '-300000x60'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: EstorajedBackupsStopped}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedBackupsStopped",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
+
   - name: "File descriptors: a peak, and a leak."
     interval: 1m
     input_series:

@@ -2,8 +2,8 @@
 
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
-	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -require-tokens -open-metrics -allow-origin -allow-host -max-value-size -cache-size -partitions -scrub-period -repair-rate -expire -quota -keep -audit -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
-	local i next='get put ls stat cp rm health status top report explain du watch export import verify delete expire versions restore destroy init join invite print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version'
+	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -require-tokens -open-metrics -allow-origin -allow-host -max-value-size -cache-size -partitions -scrub-period -repair-rate -expire -quota -keep -audit -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -secret -await-restore -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
+	local i next='get put ls stat cp rm health status top report explain du watch export import verify record delete expire versions restore recover destroy init join invite secret print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
@@ -22,11 +22,15 @@ _estorajed() {
 	-log-level) words='trace debug info warn error off' ;;
 	-log-format) words='text json' ;;
 	-debug) [[ $joined ]] && words='true false' ;;
+	-secret) compopt -o default; return ;;
+	-await-restore) [[ $joined ]] && words='true false' ;;
 	-add) [[ $joined ]] && words='true false' ;;
 	-drain-on-stop) [[ $joined ]] && words='true false' ;;
 	-cacert) compopt -o default; return ;;
 	-token-from) compopt -o default; return ;;
 	-to) compopt -o dirnames; return ;;
+	-policy) compopt -o default; return ;;
+	-update) compopt -o default; return ;;
 	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -allow-host | -max-value-size | -cache-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -keep | -audit | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -if-match | -url | -ttl | -type | -prefix | -key | -except | -into | -links | -code-page | -at | -read | -write | -like | -drop | -wait | -conflict-exit-code) return ;;
 	esac
 	# Flags may stand before the command.
@@ -48,21 +52,24 @@ _estorajed() {
 		export) flags+=' -prefix -key -except -to -url -cacert -token-from' next='' ;;
 		import) flags+=' -overwrite -dry-run -prefix -key -except -into -edited -links -code-page -expired -url -cacert -token-from' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
 		verify) flags+=' -offline -prefix -key -except -into -edited -links -code-page -expired -url -cacert -token-from' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
+		record) flags+=' -url -cacert -token-from' next='backup no-backups certificate no-certificate' ;;
 		delete) flags+=' -prefix -all -yes -url -cacert -token-from' next='' ;;
 		expire) flags+=' -prefix -all -own-ttl -yes -url -cacert -token-from' next='' ;;
 		versions) flags+=' -prefix -url -cacert -token-from' next='' ;;
 		restore) flags+=' -prefix -all -at -delete-newer -yes -url -cacert -token-from' next='' ;;
+		recover) flags+=' -policy -overwrite -incomplete -url -cacert -token-from' next='' ;;
 		destroy) flags+=' -prefix -all -markers -yes -url -cacert -token-from' next='' ;;
 		init) flags+='' next='' ;;
 		join) flags+='' next='' ;;
 		invite) flags+=' -url -cacert -token-from' next='' ;;
-		print) flags+=' -url -cacert -token-from' next='ca caddy nginx haproxy prometheus' ;;
-		token) flags+=' -read -write -metrics -admin -like -ttl -export -url -cacert -token-from' next='' ;;
+		secret) flags+=' -new' next='' ;;
+		print) flags+=' -to -update -url -cacert -token-from' next='ca caddy nginx haproxy prometheus' ;;
+		token) flags+=' -read -write -metrics -admin -like -ttl -export -to -url -cacert -token-from' next='' ;;
 		tokens) flags+=' -url -cacert -token-from' next='' ;;
 		revoke) flags+=' -url -cacert -token-from' next='' ;;
 		rule) flags+=' -drop -dry-run -yes -url -cacert -token-from' next='' ;;
 		rules) flags+=' -url -cacert -token-from' next='' ;;
-		policy) flags+=' -dry-run -revive -yes -url -cacert -token-from' next='apply adopt drop token-file' ;;
+		policy) flags+=' -dry-run -revive -yes -to -url -cacert -token-from' next='apply adopt drop token-file' ;;
 		plan) flags+=' -wait -url -cacert -token-from' next='stop drain undrain remove weight' ;;
 		drain) flags+=' -url -cacert -token-from' next='' ;;
 		undrain) flags+=' -url -cacert -token-from' next='' ;;
@@ -77,7 +84,7 @@ _estorajed() {
 		rescue) flags+=' -rejoin -yes' next='' ;;
 		lock) flags+=' -ttl -wait -conflict-exit-code -url -cacert -token-from' next='' ;;
 		load) flags+=' -url -cacert -token-from' next='' ;;
-		help) flags+='' next='get put ls stat cp rm health status top report explain du watch export import verify delete expire versions restore destroy init join invite print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version flags all' ;;
+		help) flags+='' next='get put ls stat cp rm health status top report explain du watch export import verify record delete expire versions restore recover destroy init join invite secret print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version flags all' ;;
 		version) flags+='' next='' ;;
 		*) continue ;;
 		esac

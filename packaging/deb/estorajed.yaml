@@ -114,6 +114,12 @@ dataPath: /var/lib/estorajed
 # name=http://host:2380,... as in etcd; https:// enables TLS between nodes and needs -certs (default: this node alone)
 #initialCluster: ""
 
+# file from 'estorajed secret'; it turns on TLS and tokens, and an empty node forms or joins its cluster by itself (default: none)
+#secret: ""
+
+# with -secret: a cluster that forms answers 503 until 'estorajed recover' has loaded a backup; safe to leave set afterwards (default: false)
+#await-restore: false
+
 # join the running cluster in -initialCluster and adopt its fixed settings; safe to leave set afterwards (default: false)
 #add: false
 

@@ -30,6 +30,7 @@ scrape_configs:
 
   # Caddy serves metrics only if BALANCER_ADMIN is set. The two jobs belong together by their names: for a second
   # cluster, or beside another Caddy, use names such as estorajed-shop and caddy-shop.
+  # Without Caddy, remove this job: it would page for a balancer that is down.
   - job_name: caddy
     static_configs:
       - {targets: ["10.0.0.9:2019"], labels: {instance: caddy}}

@@ -55,9 +55,9 @@ func caddyBoard() board {
 					query("balancer", p99("caddy_http_request_duration_seconds", requestMatchers)),
 					query("nodes", p99("estorajed_http_request_duration_seconds", `$cluster,route="/{key}"`))),
 				timeline(12, "Upstream health",
-					"Normal: green for every node of the cluster. If a node is red, run 'estorajed health' on its machine. If the node is ready, check that the balancer can reach it. BALANCER_NODES may also list nodes that do not exist yet, such as node4 and node5 after 'make start'. These are always red and need no action.",
+					"Normal: green for every node of the cluster. If a node is red, run 'estorajed health' on its machine. If the node is ready, check that the balancer can reach it. BALANCER_NODES may also list nodes that do not exist yet, such as node4 and node5 after 'make start'. These are always red and need no action, and so are the spare slots of estorajed-follow.timer. /etc/caddy/Caddyfile.nodes has the address of each slot.",
 					textMapping(map[string]colouredText{"0": {"left out", "red"}, "1": {"in use", "green"}}),
-					query("{{upstream}}", `min by (upstream) (`+nodesInUse+`)`)).Span(third),
+					query("{{upstream}}", `label_replace(min by (upstream) (`+nodesInUse+`), "upstream", "slot $1", "upstream", ".*/([0-9]+).port.")`)).Span(third),
 			}},
 			{title: "Balancer resources", panels: panels{
 				graph(20, "Requests in flight", units.Short,
