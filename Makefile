@@ -234,7 +234,7 @@ debian-tree: ## the Debian root file system that make test-package boots; TREE=f
 	@test -d '$(TREE)' || { \
 		{ ! mountpoint -q '$(TREE).part/proc' || umount '$(TREE).part/proc'; } && \
 		rm -rf --one-file-system '$(TREE).part' && mkdir -p '$(TREE).part' && \
-		debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus bookworm '$(TREE).part' && \
+		debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,python3-apt bookworm '$(TREE).part' && \
 		rm -rf '$(TREE).part/var/cache/apt' '$(TREE).part/var/lib/apt/lists' && mv '$(TREE).part' '$(TREE)'; \
 	}
 
@@ -245,10 +245,10 @@ $(RELEASED_DEB): | released nfpm
 	cp bin/released/$(lastword $(RELEASED)) bin/.package/bin/deb/estorajed && cp bin/nfpm bin/.package/bin/
 	bin/.package/packaging/deb/build.sh $$(go env GOHOSTARCH) v0-test0 out && mv bin/.package/out $(@D) && rm -rf bin/.package && touch $@
 
-test-package: debian-tree caddy prometheus $(RELEASED_DEB) ## the Debian package on three machines, from install to purge, and the manual's first day (needs root, systemd-container, iproute2, curl, lintian and groff-base); TREE as above
+test-package: debian-tree caddy prometheus $(RELEASED_DEB) ## the Debian package on three machines, from install to purge, and the manual's first day (needs root, systemd-container, iproute2, curl, lintian, ansible-core and groff-base); TREE as above
 	go test -tags system -count=1 -run Roff ./internal/cli
 	@for version in v0-test1 v0-test2; do $(MAKE) -s deb ARCH=$$(go env GOHOSTARCH) VERSION=$$version DEBS=bin/deb/$$version || exit; done
-	TREE='$(abspath $(TREE))' go test -tags system -count=1 -timeout 15m -v -exec 'unshare --net --mount --pid --fork --kill-child --mount-proc' ./internal/testing/packaging
+	TREE='$(abspath $(TREE))' go test -tags system -count=1 -timeout 20m -v -exec 'unshare --net --mount --pid --fork --kill-child --mount-proc' ./internal/testing/packaging
 
 test-observability: build caddy prometheus jaeger ## dashboards, alerts and traces against a live cluster with faults; takes about five minutes
 	go test -tags system -count=1 -timeout 15m ./internal/testing/observability
@@ -322,7 +322,7 @@ lint-format:
 lint-vet:
 	go vet $(ALL_TAGS) ./...
 	go vet -tags unobserved ./internal/node
-	go vet -tags portable $(PORTABLE) ./internal/store ./internal/cluster ./internal/cli
+	go vet -tags portable $(PORTABLE) ./internal/store ./internal/cluster ./internal/daemon
 
 lint-idioms:
 	$(call silent,go fix $(ALL_TAGS) -diff ./...,to use these newer idioms: go fix $(ALL_TAGS) ./...)

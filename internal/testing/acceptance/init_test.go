@@ -65,7 +65,9 @@ var (
 // onLaptop runs a script on a machine that has nothing but the line with export. In the script, "$0" is the program.
 func onLaptop(t *testing.T, export, script string) string {
 	t.Helper()
-	out, err := exec.Command("sh", "-ec", export+"; "+script, binary).CombinedOutput()
+	cmd := exec.Command("sh", "-ec", export+"; "+script, binary)
+	cmd.Env = append(os.Environ(), "XDG_CACHE_HOME="+filepath.Dir(t.TempDir())) // the same for the whole test
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v: %s", script, err, out)
 	}
@@ -100,7 +102,11 @@ func TestInitJoinJoinAndReplace(t *testing.T) {
 	}
 
 	// What that says is true: the first node dies, and keys and tokens can still be changed.
+	onLaptop(t, export, `"$0" print ca`)
 	c.Nodes[0].Kill()
+	if out := onLaptop(t, export, `"$0" get greeting; ! "$0" health`); !strings.Contains(out, "hello") || !strings.Contains(out, c.Nodes[2].Address()) {
+		t.Errorf("want the line from init to outlive the first node, and to name the others: %s", out)
+	}
 	export = c.tokenLine(1, "team", "-read=", "-write=")
 	if out := onLaptop(t, export, `"$0" ls`); !strings.Contains(out, "greeting") {
 		t.Errorf("ls: %s", out)
@@ -169,11 +175,38 @@ func TestInitAndJoinRefuseWhatIsUnsafe(t *testing.T) {
 	// Neither command touches a node's directory.
 	first.stop()
 	before := listFiles(t, first.DataPath)
-	first.wantRefusal("estorajed init", "belongs to a node already")
+	first.wantRefusal("estorajed init -name other", "that is fixed")
+	first.wantRefusal("estorajed init -partitions 32", "that is fixed")
 	first.wantRefusal(line, "belongs to a node already")
 	if listFiles(t, first.DataPath) != before {
 		t.Error("a refused command has changed the data directory")
 	}
+}
+
+func TestInitAndJoinCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	c := newMachines(t, 3)
+	first, second, host := c.node(0), c.node(1), c.Nodes[0].Host
+	first.Host = "127.0.0.3"
+	first.wantRefusal("estorajed init -bind "+host, "-host 127.0.0.3 does not lead to this machine")
+	export := printedExport.FindString(first.setUp("estorajed init -partitions=16 -bind="))
+	onLaptop(t, export, `echo hello | "$0" put greeting`)
+	first.stop()
+	first.Host = host
+	if out := first.setUp("estorajed init -partitions=16 -zone a"); !strings.Contains(out, "was set up before") || strings.Contains(out, "esto_admin") {
+		t.Errorf("the second init has printed:\n%s", out)
+	}
+	first.awaitOutput("1 of 1 voters are healthy", "status")
+	line := printedJoin.FindString(first.sudo("invite"))
+	second.setUp(line)
+	second.stop()
+	second.wantRefusal("estorajed init", "belongs to a node already")
+	second.setUp(line + " -zone b")
+	first.stop()
+	first.launchCommand("") // only the flags for addresses
+	first.awaitOutput("hello", "get", "greeting")
+	second.awaitOutput(`"zone": "a"`, "status", "-json")
+	first.awaitOutput(`"zone": "b"`, "status", "-json")
 }
 
 // The package keeps the settings outside the data directory, so they outlast its disk.

@@ -47,7 +47,7 @@ var manualPages = []struct {
 	{"tools.md", backstage{"estorajed rules": `put gradle/a 1
 		until estorajed rules | grep 'gradle/.*evicts.* % '; do estorajed get gradle/a; done`}},
 	{"backup.md", backstage{
-		"estorajed export >":        "put greeting hello; put photos/cat.jpg meow; put photos/dog.jpg woof",
+		"estorajed export backup":   "put greeting hello; put photos/cat.jpg meow; put photos/dog.jpg woof",
 		"estorajed import Pictures": "mkdir Pictures; echo a >Pictures/a.jpg",
 		"estorajed import plans":    "echo " + windowsZip + " | base64 -d >plans.zip",
 	}},

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -122,6 +123,7 @@ func TestSystemCAIsChangedAfterALostDiskAsPrinted(t *testing.T) {
 	_, section, _ := strings.Cut(string(page), "\n## Change the CA after a lost disk\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	steps := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(section, -1)
+	steps = slices.DeleteFunc(steps, regexp.MustCompile(`follow| secret |revoke`).MatchString) // make test-package runs these
 	if err != nil || len(steps) != 4 {
 		t.Fatalf("the page has %d blocks of commands, want 4: %v", len(steps), err)
 	}
@@ -139,7 +141,8 @@ func TestSystemCAIsChangedAfterALostDiskAsPrinted(t *testing.T) {
 	dir := t.TempDir()
 	run := func(step string, i int) string {
 		t.Helper()
-		script := strings.NewReplacer("/var/lib/estorajed/certs", c.certsOf(i), "-o estorajed", "", "sudo systemctl", "echo", "sudo ", "", "    estorajed", binary).Replace(step)
+		step = strings.ReplaceAll(step, `"$(hostname)"`, harness.NodeName(i)+" "+strings.Join(c.Nodes[i].Args()[1:], " "))
+		script := strings.NewReplacer("/var/lib/estorajed/certs", c.certsOf(i), "-o estorajed", "", "sudo systemctl", "echo", "sudo estorajed", binary, "sudo ", "", "    estorajed", binary).Replace(step)
 		cmd := exec.Command("sh", "-ec", script)
 		cmd.Dir = dir
 		out, err := cmd.CombinedOutput()

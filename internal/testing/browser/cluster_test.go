@@ -120,6 +120,7 @@ func TestFiveNodes(t *testing.T) {
 	p.seesVerdictOfStatus(first, "4 of 5 nodes serve. All keys can be served")
 	p.sees(".verdict h1", "node_5 is down. All keys are served.")
 	p.sees(".advice", "node_5")
+	p.sees(`[data-id="backup"]`, "Last verified backup: never.")
 	p.sees(`.links tr[data-id="node_2"] td:last-child`, "down")
 	p.sees(".ring .missing", "node_5, copy missing")
 	p.until(`!document.querySelector(".ring .stopped") && document.title.startsWith("Needs attention")`)

@@ -40,6 +40,8 @@ func queriesWithoutData() map[string]exemption {
 	exemptions := map[string]exemption{
 		"estorajed-cluster, panel 44 A": {reason: "no node has a reason to refuse another"},
 		"estorajed-cluster, panel 50 B": {reason: "no clock jumps"},
+		"estorajed-runtime, panel 17 A": {reason: "the balancer has no certificate; make test-package covers it"},
+		"estorajed-runtime, panel 18 A": {reason: "nobody makes a backup; make test-package covers it"},
 		"estorajed-latency, panel 10 G": {reason: "an accept seldom has to wait for another write of its key", mayHaveData: true},
 		"estorajed-latency, panel 11 C": {reason: "each of three nodes has a copy of every key, so no read is forwarded"},
 		"estorajed-latency, panel 11 F": {reason: "a read at a replica seldom has to wait for other requests for its key", mayHaveData: true},

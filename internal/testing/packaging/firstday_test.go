@@ -3,6 +3,7 @@
 package packaging
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -26,14 +27,7 @@ func TestFirstDay(t *testing.T) {
 	t.Parallel()
 	all := newMachines(t, network{"day", "10.0.0.254", "h", "10.0.0."}, 1, 2, 3, 9)
 	d := &firstDay{cluster: cluster{t, all[:3]}, h9: all[3]}
-	for _, m := range all {
-		mustRun(t, "cp", packageFile(oldVersion), m.rootDir+"/root/")
-		m.write("/etc/apt/apt.conf.d/yes", `APT::Get::Assume-Yes "true";`)
-		m.write("/usr/bin/sudo", "#!/bin/sh\nexec env -i PATH=$PATH \"$@\"\n") // like the real one, it drops the admin's token
-		m.run("chmod", "+x", "/usr/bin/sudo")
-	}
-	d.h9.addService("caddy", "notify", "run --config /etc/caddy/Caddyfile")
-	d.h9.addService("prometheus", "exec", "--config.file=/etc/prometheus/prometheus.yml --storage.tsdb.path=/var/lib/prometheus")
+	d.prepare(all)
 	runSteps(t, []step{
 		{"the commands work as printed", d.followPage},
 		{"a dead machine is replaced", d.testReplacement},
@@ -43,12 +37,25 @@ func TestFirstDay(t *testing.T) {
 	})
 }
 
+// prepare gives the machines what the page expects.
+func (d *firstDay) prepare(all []*machine) {
+	for _, m := range all {
+		mustRun(d.t, "cp", packageFile(oldVersion), m.rootDir+"/root/")
+		m.write("/etc/apt/apt.conf.d/yes", `APT::Get::Assume-Yes "true";`)
+		m.write("/usr/bin/sudo", "#!/bin/sh\nexec env -i PATH=$PATH \"$@\"\n") // like the real one, it drops the admin's token
+		m.run("chmod", "+x", "/usr/bin/sudo")
+	}
+	d.h9.addService("caddy", "notify", "run --config /etc/caddy/Caddyfile", "/usr/bin/caddy reload --force --config /etc/caddy/Caddyfile")
+	d.h9.addService("prometheus", "exec", "--config.file=/etc/prometheus/prometheus.yml --storage.tsdb.path=/var/lib/prometheus", `/bin/sh -c "kill -HUP $MAINPID"`)
+	mustRun(d.t, "cp", repoRoot+"bin/promtool", d.h9.rootDir+"/usr/bin/")
+}
+
 // addService installs a program from bin/ as its own package would: as a service with a user of its name.
-func (m *machine) addService(name, kind, args string) {
+func (m *machine) addService(name, kind, args, reload string) {
 	m.t.Helper()
 	mustRun(m.t, "cp", repoRoot+"bin/"+name, m.rootDir+"/usr/bin/")
 	m.write("/etc/hosts", "127.0.0.1 localhost\n")
-	m.write("/etc/systemd/system/"+name+".service", fmt.Sprintf("[Service]\nType=%s\nUser=%s\nStateDirectory=%[2]s\nExecStart=/usr/bin/%[2]s %s\n", kind, name, args))
+	m.write("/etc/systemd/system/"+name+".service", fmt.Sprintf("[Service]\nType=%s\nUser=%s\nStateDirectory=%[2]s\nExecStart=/usr/bin/%[2]s %s\nExecReload=%s\n", kind, name, args, reload))
 	m.shell(fmt.Sprintf("useradd --system --home-dir /var/lib/%s %[1]s && mkdir /etc/%[1]s && systemctl daemon-reload", name))
 }
 
@@ -69,17 +76,38 @@ func (d *firstDay) asAdmin(line string) string {
 
 var joinLine = regexp.MustCompile(`sudo estorajed join .*`)
 
+// prompt matches a command of the manual: its machine, its line, and the first line of its output.
+var prompt = regexp.MustCompile(`(?m)^    (\w+)\$ (.*)\n(?:    ([^$\n]+)\n)?`)
+
+// section returns a part of a page, up to the next heading of its level. It has the addresses of this test's network.
+func (d *firstDay) section(page, heading string) string {
+	text, err := os.ReadFile(filepath.Join(repoRoot, "packaging/docs", page))
+	_, section, found := strings.Cut(string(text), heading+"\n")
+	if !found {
+		d.t.Fatalf("%s lacks %q: %v", page, heading, err)
+	}
+	section, _, _ = strings.Cut(section, "\n"+strings.Fields(heading)[0]+" ")
+	return strings.ReplaceAll(section, "10.0.0.", d.h9.network.addressPrefix)
+}
+
+// awaitTimer waits until the timer has run to its end once.
+func (d *firstDay) awaitTimer() {
+	d.t.Helper()
+	poll.Until(d.t, timeout, func() error {
+		if _, err := d.h9.tryRun("test", "-s", "/var/lib/estorajed-follow/caddy", "-a", "-s", "/var/lib/estorajed-follow/prometheus"); err != nil {
+			return errors.New(d.h9.run("journalctl", "-q", "-u", "estorajed-follow", "-n", "20"))
+		}
+		return nil
+	})
+}
+
 // followPage runs each command of the page, and compares the first line of its output if the page shows one.
 func (d *firstDay) followPage() {
-	page, err := os.ReadFile(filepath.Join(repoRoot, "packaging/docs/first-day.md"))
-	if err != nil {
-		d.t.Fatal(err)
-	}
 	byName := map[string]*machine{"h1": d.machines[0], "h2": d.machines[1], "h3": d.machines[2]}
 	var printed string // by init
 	var began time.Time
 	var joins []string
-	for _, c := range regexp.MustCompile(`(?m)^    (\w+)\$ (.*)\n(?:    ([^$\n]+)\n)?`).FindAllStringSubmatch(string(page), -1) {
+	for _, c := range prompt.FindAllStringSubmatch(d.section("first-day.md", "# The first day"), -1) {
 		var out string
 		switch where, line := c[1], c[2]; {
 		case where == "all":
@@ -98,9 +126,12 @@ func (d *firstDay) followPage() {
 		case strings.HasPrefix(line, "export "):
 			d.export = regexp.MustCompile(`export .*`).FindString(printed)
 		case where == "h9":
+			if strings.Contains(line, "-d hello") {
+				d.awaitTargets("caddy", "h1", "h2", "h3") // the page has the reader look first
+				d.awaitTimer()
+			}
 			out = d.asAdmin(line)
 		default:
-			d.awaitTargets("caddy", "h1", "h2", "h3") // the page has the reader look, before a node stops
 			out = byName[where].shell(line)
 		}
 		if !strings.Contains(out, c[3]) {
@@ -136,12 +167,18 @@ func (m *machine) expectSurvivesAFailure() {
 // awaitTargets waits until Prometheus has these instances up.
 func (d *firstDay) awaitTargets(names ...string) {
 	d.t.Helper()
+	for _, name := range names {
+		d.awaitSeries(`up{instance="` + name + `"} == 1`)
+	}
+}
+
+// awaitSeries waits until a query has a result.
+func (d *firstDay) awaitSeries(query string) {
+	d.t.Helper()
 	poll.Until(d.t, 2*timeout, func() error {
-		out, err := exec.Command("curl", "-fsS", "--noproxy", "*", "http://10.0.0.9:9090/api/v1/query", "-d", "query=up==1").CombinedOutput()
-		for _, name := range names {
-			if !strings.Contains(string(out), `"instance":"`+name+`"`) {
-				return fmt.Errorf("%s is not up in Prometheus: %v: %s", name, err, out)
-			}
+		out, err := exec.Command("curl", "-fsS", "--noproxy", "*", "http://"+d.h9.address()+":9090/api/v1/query", "--data-urlencode", "query="+query).CombinedOutput()
+		if !strings.Contains(string(out), `"value"`) {
+			return fmt.Errorf("no result for %s: %v: %s", query, err, out)
 		}
 		return nil
 	})
@@ -171,7 +208,7 @@ func (d *firstDay) testRenewal() {
 	})
 }
 
-// testRestore loses all nodes, and follows the manual on h1. Its first init fails, and is repeated.
+// testRestore loses all nodes, and goes on without the secret, on h1. Its first init fails, and is repeated.
 func (d *firstDay) testRestore() {
 	m := d.machines[0]
 	m.shell("sudo estorajed rule -keep kept/=1d")
@@ -183,11 +220,11 @@ func (d *firstDay) testRestore() {
 	m.install(oldVersion)
 	m.testInitWithBrokenService()
 	export := regexp.MustCompile(`export .* `).FindString(m.shell("sudo estorajed init")) // without its token
-	m.shell("sudo estorajed policy apply -yes " + strings.TrimSuffix(backup, ".tar.gz") + ".policy.yaml")
+	m.shell("sudo estorajed init && sudo estorajed recover " + backup)
 	if got := m.run("estorajed", "policy"); !strings.HasPrefix(got, policy[:strings.LastIndex(policy, "#")]) { // the token from init is now revoked
 		d.t.Errorf("the policy was:\n%s\nand has come back as:\n%s", policy, got)
 	}
-	if keys := m.shell(d.export + "\n" + export + "\nestorajed import " + backup + " >&/dev/null; estorajed ls"); keys != "greeting\nreplaced" {
+	if keys := m.shell(d.export + "\n" + export + "\nestorajed ls"); keys != "greeting\nreplaced" {
 		d.t.Errorf("with the old admin token, the restored keys are %q", keys)
 	}
 	m.run("apt-get", "purge", "-q", "estorajed")
