@@ -154,3 +154,13 @@ func TestErrorsOfBalancersHaveCodesOfTheTable(t *testing.T) {
 		}
 	}
 }
+
+// A shell empties the file of > before the command runs, and a pipe hides that it has failed.
+func TestNoCommandOfTheManualCanEmptyAFile(t *testing.T) {
+	risky := regexp.MustCompile(`(?m)\bestorajed [a-z][^\n\x60|;&#]*( >[^>&/]| >/[^d]|\| *(sudo )?(tee|install|gzip)).*`)
+	for _, page := range slices.Concat(repoFiles(t, "packaging/docs/*.md"), repoFiles(t, "dashboards/*.md"), []string{"README.md", "packaging/README.md"}) {
+		for _, line := range risky.FindAllString(repoText(t, page), -1) {
+			t.Errorf("%s: use the command's own way to write a file: %s", page, line)
+		}
+	}
+}
