@@ -46,6 +46,8 @@ func queriesWithoutData() map[string]exemption {
 		"estorajed-latency, panel 11 C": {reason: "each of three nodes has a copy of every key, so no read is forwarded"},
 		"estorajed-latency, panel 11 F": {reason: "a read at a replica seldom has to wait for other requests for its key", mayHaveData: true},
 	}
+	exemptions["alert EstorajedBalancerCertificateExpires, condition 1"] = exemptions["estorajed-runtime, panel 17 A"]
+	exemptions["alert EstorajedBackupsStopped, condition 1"] = exemptions["estorajed-runtime, panel 18 A"]
 	for _, dashboard := range []string{"caddy", "cluster", "expiry", "latency", "lists", "overview", "prefixes", "repair", "ring", "runtime", "store", "waiters"} {
 		exemptions["estorajed-"+dashboard+", annotation Ring changes"] = exemption{reason: "each of three nodes has a copy of every key, so no partition moves; TestAlertFiresWhileMovesAreHeld covers it"}
 	}
