@@ -108,7 +108,7 @@ func (b *body) verify() error {
 		return err
 	}
 	if x := b.exchange; x != nil && x.grantedAt != x.server.revocations.changes.Load() {
-		return cmp.Or(x.route.grant(x.twin()), io.EOF)
+		return cmp.Or(x.route.grant(x.twin()), x.checkUploadRules(), io.EOF)
 	}
 	return io.EOF
 }

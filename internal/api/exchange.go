@@ -21,6 +21,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // An endpoint answers a request. If it returns an error, responseFor converts the error to a response. If a response
@@ -44,6 +45,7 @@ type exchange struct {
 	tokenName    string                    // set once the client's token is found
 	refused      token.Refusal             // set if it is not valid
 	grantedAt    uint64                    // revocations.changes, before the grant
+	uploadRules  *rules.Table              // those under which an upload began; nil for other requests
 	written      register.Stamp            // the version that the request has stored
 	isAnonymous  bool                      // the client has no valid token, and reads a public prefix
 	browses      bool                      // the client is a browser at the path of a public folder; set by the grant

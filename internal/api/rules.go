@@ -24,6 +24,30 @@ func (x *exchange) requireLevel(level release.Level, feature string) error {
 	return nil
 }
 
+// checkUploadRules refuses an upload that would escape a rule which has come into force since it began.
+func (x *exchange) checkUploadRules() error {
+	if x.uploadRules == nil {
+		return nil
+	}
+	old, now := x.uploadRules, x.rules()
+	oldExpire, _ := old.Expire.For(x.key)
+	expire, _ := now.Expire.For(x.key)
+	oldQuota, _ := old.Quota.For(x.key)
+	limit, _ := now.Quota.For(x.key)
+	var flag string
+	switch {
+	case old.KeepFor(x.key) != now.KeepFor(x.key):
+		flag = "-keep"
+	case oldExpire.Value != expire.Value && !x.request.URL.Query().Has(ttlParameter):
+		flag = "-expire"
+	case limit.Value.Bytes != 0 && (oldQuota.Value.Bytes == 0 || oldQuota.Value.Bytes > limit.Value.Bytes || oldQuota.Prefix != limit.Prefix):
+		flag = "-quota"
+	default:
+		return nil
+	}
+	return new(refusal(tryAgain(errcode.Overloaded, retrySoon, "the rule of "+flag+" for this key has changed during the upload; nothing was stored")))
+}
+
 // WithoutSlot implements register.Client. So one prefix's full quota holds up no other prefix.
 func (x *exchange) WithoutSlot(wait func()) error {
 	sem := x.slot.Load()

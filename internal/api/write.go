@@ -19,6 +19,7 @@ import (
 
 // put answers PUT and POST, both of which write the key's value.
 func (x *exchange) put() error {
+	x.uploadRules = x.rules()
 	if err := cmp.Or(x.checkPlainWrite(), x.checkKeepable()); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ var (
 	QuotaExceeded      = define("quota_exceeded", 413, "the value does not fit into the quota of its prefix")
 	BadRange           = define("bad_range", 416, "the value has no byte in this range")
 	Locked             = define("locked", 423, "somebody else holds the lock")
-	Overloaded         = define("overloaded", 429, "too many requests, connections or deletes, or other writes of the key came first")
+	Overloaded         = define("overloaded", 429, "too many requests, connections or deletes; or other writes of the key, or a change of its rules, came first")
 	Internal           = define("internal", 500, "a bug or an error of the system; the log has the cause under the trace id")
 	UpgradeRequired    = define("upgrade_required", 501, "the request needs all nodes upgraded")
 	NotReady           = define("not_ready", 503, "the node is starting or unfit, or `/_ready` says no; ask another")
