@@ -24,6 +24,7 @@ func layers() map[string][]string {
 		"ring":            {"key"},
 		"register":        {"ring"},
 		"rules":           {"key", "register"},
+		"retention":       {"ring", "rules"},
 		"stack":           {},
 		"sleep":           {},
 		"release":         {},
@@ -34,7 +35,7 @@ func layers() map[string][]string {
 		"api/errcode":     {},
 		"health":          {"register", "ring"},
 		"api/apitypes":    {"api/errcode", "health"},
-		"overview":        {"api/apitypes", "health", "ring", "rules"},
+		"overview":        {"api/apitypes", "health", "retention", "ring", "rules"},
 		"archive/tarfile": {},
 		// mechanisms: each wraps one external resource, such as the disk, the network or etcd
 		"store":         {"key", "register", "inventory", "valueio", "store/hang", "store/index", "store/journal", "store/keyfile", "store/vfs", "sleep"},

@@ -78,7 +78,7 @@ type Config struct {
 	Now      register.Calendar
 	// Rules returns the rules for prefixes, which may change at any time.
 	Rules func() *rules.Table
-	// KeptSince is rules.KeepHistory.Since, for all members together.
+	// KeptSince is retention.History.Since.
 	KeptSince func(k string, isPrefix bool, now time.Time) (since time.Time, ok bool)
 	// Destroy is versions.Keeper.Destroy.
 	Destroy func(context.Context, versions.Destruction) (lacksMarker bool, err error)

@@ -23,6 +23,7 @@ import (
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/release"
+	"github.com/estorajed/estorajed/internal/retention"
 	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 	"github.com/estorajed/estorajed/internal/tfstate"
@@ -176,7 +177,7 @@ func (rec *eventRecorder) waitFinished(t *testing.T, n int) Summary {
 func testConfig(keys cas.Keys, rec *eventRecorder) Config {
 	c := Config{Keys: tfstate.Fence{Keys: chain.WhileConnected{Keys: keys}}, MaxValueSize: 64 << 20, Rules: fixedRules(rules.Table{})}
 	c.Now = func() (time.Time, bool) { return time.Now(), true }
-	c.KeptSince = rules.KeepHistory{}.Since
+	c.KeptSince = new(retention.History).Since
 	c.Writable = func(int64) error { return nil }
 	c.PurgesBusy = func() bool { return false }
 	c.TimeLeft = func(*register.Record) (time.Duration, bool) { return 0, false }

@@ -47,7 +47,7 @@ func (x *exchange) restore() error {
 		err = r.undoIfDestroyed(outcome.Version)
 	}
 	if err == nil {
-		x.answerWrite(outcome, lifetime)
+		x.answerWrite(outcome, r.lifetime)
 	}
 	return err
 }
@@ -64,9 +64,12 @@ type restoration struct {
 
 // putBack returns errNoWrite if the key already is as it should be.
 func (r *restoration) putBack(version register.Stamp) (outcome register.Outcome, err error) {
-	var source io.ReadSeekCloser
-	if r.earlier, source, err = r.readVersion(version); source != nil {
+	earlier, source, isPermanent, err := r.readVersion(version)
+	if r.earlier = earlier; source != nil {
 		defer source.Close()
+	}
+	if isPermanent && r.lifetime.ByRule {
+		r.lifetime = register.Lifetime{}
 	}
 	if err = cmp.Or(err, r.acquireTransfer(r.earlier.Value.Length)); err != nil {
 		return outcome, err
@@ -139,7 +142,8 @@ func (r *restoration) undoIfDestroyed(restored register.Stamp) error {
 		return nil
 	}
 	if r.replaced.Present() {
-		undo := &restoration{exchange: r.exchange, condition: condition{Condition: register.IfVersion(restored)}, lifetime: r.lifetime}
+		rule, _ := r.rules().Expire.For(r.key)
+		undo := &restoration{exchange: r.exchange, condition: condition{Condition: register.IfVersion(restored)}, lifetime: rule.Value}
 		_, _ = undo.putBack(r.replaced.Version) // after a failure, that value is still a version
 	}
 	if _, err := r.destroyVersion(versions.Destruction{Version: restored, Current: true}); err != nil {

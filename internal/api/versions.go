@@ -82,22 +82,22 @@ func (x *exchange) wantedVersion(further ...string) (register.Stamp, error) {
 }
 
 // readVersion reads the key's value with this version. It tries the key first: a value has its copy before it goes.
-func (x *exchange) readVersion(version register.Stamp) (register.Record, io.ReadSeekCloser, error) {
+func (x *exchange) readVersion(version register.Stamp) (_ register.Record, _ io.ReadSeekCloser, isPermanent bool, _ error) {
 	record, value, keyErr := x.server.config.Keys.Read(x.ctx, x.key, false)
 	if keyErr == nil && record.Present() && record.Version == version {
-		return record, value, nil
+		return record, value, record.Deadline() == 0, nil
 	} else if value != nil {
 		value.Close()
 	}
 	if copyKey := versions.CopyOf(x.key, version); len(x.key) <= key.MaxVersioned {
 		record, value, err := x.server.config.Keys.Read(x.ctx, copyKey, false)
-		if record = versions.Original(copyKey, record, version); err != nil || record.Present() {
-			return record, value, err
+		if record, isPermanent = versions.Original(copyKey, record, version); err != nil || record.Present() {
+			return record, value, isPermanent, err
 		} else if value != nil {
 			value.Close()
 		}
 	}
-	return register.Record{}, nil, cmp.Or(keyErr, errNoSuchVersion)
+	return register.Record{}, nil, false, cmp.Or(keyErr, errNoSuchVersion)
 }
 
 var errNoSuchVersion = refuse(errcode.NotFound, "the key has no such version: it has expired, an admin has destroyed it, or no rule of -keep has kept it; nothing was done")
@@ -115,7 +115,7 @@ func (x *exchange) versionsOfKey() error {
 	if err != nil {
 		return err
 	}
-	record, value, err := x.readVersion(version)
+	record, value, _, err := x.readVersion(version)
 	if value != nil {
 		defer value.Close()
 	}

@@ -155,6 +155,6 @@ func versionEntryOf(v *versions.Version) apitypes.Version {
 	return apitypes.Version{
 		Key: string(v.Key), Path: EscapeKey(v.Key), ETag: entityTag(v.Stamp), Size: v.Size, Type: v.Type,
 		Written: v.Written.Or(cmp.Or(v.Since, v.Stamp)).String(), WrittenApproximate: v.Written == 0, Expires: v.Expires.String(), OwnTTL: v.OwnTTL,
-		Lease: v.Lease, Writer: v.Writer, Follows: tag(v.Follows), Restores: tag(v.Restores),
+		Permanent: v.Permanent, Lease: v.Lease, Writer: v.Writer, Follows: tag(v.Follows), Restores: tag(v.Restores),
 	}
 }

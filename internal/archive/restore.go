@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -99,7 +98,8 @@ func describeReach(r client.Reach) string {
 	case r.Since.IsZero():
 		return "a member runs a release before 0.5, which does not tell how far back versions are kept"
 	}
-	return "as far as the nodes know, -keep reaches back only to " + r.Since.Format(time.RFC3339Nano)
+	return "-keep reaches back only to " + r.Since.Format(time.RFC3339Nano) +
+		" (earlier values have expired, had no rule, were lost without a marker, or were in the care of a release before 0.5)"
 }
 
 // listChangedSince yields each key that was written, replaced or due after a time, perhaps more than once.
@@ -151,9 +151,12 @@ func (j *Job) Apply(ctx context.Context, s Step) error {
 	}
 	var result client.Result
 	attempts, err := j.send(ctx, func(c client.Client) (err error) {
-		result, err = c.Restore(ctx, s.Key, cmp.Or(s.Wanted.ETag, apitypes.FollowsNothing), only)
+		result, err = c.Restore(ctx, s.Key, s.Wanted, only)
 		return err
 	})
+	if err == nil && s.Wanted.Expires == "" && result.TTL != 0 {
+		j.problem(s.Key, "it now has the deadline of its rule, but may have been permanent, which release 0.4 did not note; PATCH with ?ttl=never removes the deadline")
+	}
 	switch status := client.StatusOf(err); {
 	case err == nil && result.Unchanged:
 		j.Progress.Unchanged.Add(1)

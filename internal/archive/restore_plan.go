@@ -86,8 +86,9 @@ func StepToVersion(history []apitypes.Version, wanted apitypes.Version) (Step, e
 	if n := len(history); n > 0 && history[n-1].Current {
 		current = history[n-1]
 	}
+	gainedDeadline := wanted.Expires == "" && current.Expires != ""
 	switch {
-	case current.ETag == wanted.ETag, current.Restores != "" && current.Restores == wanted.ETag:
+	case current.ETag == wanted.ETag, current.Restores != "" && current.Restores == wanted.ETag && !gainedDeadline:
 		return Step{}, nil
 	case current.Type == apitypes.LockType, current.Lease && current.Expires != "":
 		return Step{}, errHeld

@@ -17,7 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/versions"
 )
 
-// Config has the dependencies of a Chain. All fields but the last are required.
+// Config has the dependencies of a Chain. All fields but the last two are required.
 type Config struct {
 	Keys         cas.Keys // the register, which knows no rules
 	Rules        func() *rules.Table
@@ -26,6 +26,7 @@ type Config struct {
 	Quota        quota.Config                   // New sets Rules, Calendar and Delete
 	Expiry       expiry.Config                  // New sets Keys and NearEviction
 	OnDamaged    func(context.Context, key.Key) // see versions.Keeper
+	OnLoss       func(key.Key, time.Time)       // likewise
 }
 
 // A Chain is the Keys that clients use. The owner must run its Ledger and its Expirer.
@@ -51,7 +52,7 @@ func New(c Config) *Chain {
 	}
 	c.Quota.Calendar = c.Expiry.Clock.Now
 	ch.Ledger = quota.New(c.Quota)
-	ch.Keeper = versions.Keeper{Keys: WhileConnected{c.Keys}, KeepFor: c.keepFor, Now: c.Expiry.Clock.Now, OnDamaged: c.OnDamaged}
+	ch.Keeper = versions.Keeper{Keys: WhileConnected{c.Keys}, KeepFor: c.keepFor, Now: c.Expiry.Clock.Now, OnDamaged: c.OnDamaged, OnLoss: c.OnLoss}
 	c.Expiry.Keys, c.Expiry.NearEviction = ch.Keeper, ch.Ledger.NearEviction
 	ch.Expirer = expiry.New(c.Expiry)
 	ch.Keys = tfstate.Fence{Keys: quota.Limiter{Keys: c.Observe(ch.Expirer), Ledger: ch.Ledger}}

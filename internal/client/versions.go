@@ -18,9 +18,13 @@ var ErrNoVersions = errors.New("this server keeps no versions: upgrade that node
 // VersionPath returns the path of a key's versions.
 func VersionPath(key string) string { return "/_versions" + KeyPath(key) }
 
-// Restore makes an earlier version the key's value. The ETag apitypes.FollowsNothing deletes the key.
-func (c Client) Restore(ctx context.Context, key, etag string, cond Condition) (Result, error) {
-	return c.change(ctx, Request{Method: http.MethodPost, Path: VersionPath(key), Query: url.Values{"etag": {etag}}, Header: cond.header()})
+// Restore makes an earlier version the key's value. The zero Version deletes the key.
+func (c Client) Restore(ctx context.Context, key string, v apitypes.Version, cond Condition) (Result, error) {
+	query := url.Values{"etag": {cmp.Or(v.ETag, apitypes.FollowsNothing)}}
+	if v.Permanent {
+		query.Set("ttl", "never") // a node of release 0.5 would apply its rule
+	}
+	return c.change(ctx, Request{Method: http.MethodPost, Path: VersionPath(key), Query: query, Header: cond.header()})
 }
 
 // A Destruction says what Destroy removes.
@@ -126,6 +130,9 @@ func (c Client) versions(ctx context.Context, r Request, yield func(apitypes.Ver
 	notes.ListNotes, err = decodeList(c, resp, "versions", func(v apitypes.Version) (err error) {
 		if v.Key, err = url.PathUnescape(v.Path); err != nil || v.Key == "" {
 			return c.listError(err)
+		}
+		if !notes.Now.IsZero() && v.Expires == "" && !v.ReplacedApproximate && !v.Damaged {
+			v.Permanent = true // release 0.5 lacks the field
 		}
 		return yield(v)
 	})

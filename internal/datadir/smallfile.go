@@ -28,7 +28,7 @@ const (
 const (
 	ViewFile         = "cluster" // holds a cluster.View
 	PeerProgressFile = "heard"   // holds each other node's last known peer.Progress; optional
-	KeepHistoryFile  = "kept"    // holds a rules.KeepHistory; optional
+	KeepHistoryFile  = "kept"    // holds retention.Periods; optional
 	TokenUsesFile    = "used"    // holds each token's last use; optional
 	PolicyFile       = "policy"  // holds a policy.Record; see Identity.HasPolicy
 )

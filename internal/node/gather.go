@@ -16,9 +16,11 @@ import (
 
 // The topics on which nodes ask each other. Their answers are compressed JSON. The overview has no topic, and plain JSON.
 const (
-	topicUsage     = "usage"
-	topicTokenUses = "token uses"
-	topicBugReport = "bug report"
+	topicUsage       = "usage"
+	topicTokenUses   = "token uses"
+	topicBugReport   = "bug report"
+	topicHistory     = "keep history"
+	topicHistoryNews = "keep history news" // the same, and the caller's has changed
 
 	answerMax = 16 << 20 // bytes, once they are unpacked
 )
@@ -35,6 +37,9 @@ func (n *Node) describe(topic string) ([]byte, error) {
 		answer = n.knownUses()
 	case topicBugReport:
 		answer = n.ownBugReport()
+	case topicHistory, topicHistoryNews:
+		n.history.isStale.CompareAndSwap(false, topic == topicHistoryNews)
+		answer = n.history.Load()
 	default:
 		return nil, errors.ErrUnsupported
 	}

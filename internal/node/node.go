@@ -47,6 +47,7 @@ import (
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/overview"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/security"
@@ -117,25 +118,23 @@ type Node struct {
 	logger   hclog.Logger
 	identity *datadir.Identity // constant once n.parts is set
 
-	listener          net.Listener // for the public API
-	peerListener      net.Listener
-	adminListener     net.Listener // nil if the admin port is disabled or could not be opened
-	fs                *disk.FS
-	disk              *hang.Detector // times the calls of fs
-	tracer            *telemetry.Tracer
-	observer          instrumentation
-	server            *api.Server
-	limits            api.Limits // of server
-	clock             *expiry.Clock
-	chain             *chain.Chain
-	rules             atomic.Pointer[rules.Table]
-	keepHistory       atomic.Pointer[rules.KeepHistory]
-	keepHistoryDue    atomic.Bool // keepHistory is not saved yet
-	keepHistorySaving sync.Mutex
-	policy            *access.Holder
-	cluster           *cluster.Cluster
-	stopCluster       func()         // stops n.cluster; idempotent
-	initialMember     cluster.Member // this node's member record, for use until the cluster has formed
+	listener      net.Listener // for the public API
+	peerListener  net.Listener
+	adminListener net.Listener // nil if the admin port is disabled or could not be opened
+	fs            *disk.FS
+	disk          *hang.Detector // times the calls of fs
+	tracer        *telemetry.Tracer
+	observer      instrumentation
+	server        *api.Server
+	limits        api.Limits // of server
+	clock         *expiry.Clock
+	chain         *chain.Chain
+	rules         atomic.Pointer[rules.Table]
+	history       keepHistory
+	policy        *access.Holder
+	cluster       *cluster.Cluster
+	stopCluster   func()         // stops n.cluster; idempotent
+	initialMember cluster.Member // this node's member record, for use until the cluster has formed
 
 	phase           atomic.Value                 // a health.State; see health.Facts.Phase
 	repairRate      atomic.Int64                 // Config.RepairRate, or what SetRepairRate has set
@@ -150,7 +149,7 @@ type Node struct {
 	halt            context.CancelCauseFunc
 	tables          tableState
 	verdictCache    verdictCache
-	overviewCache   overviewCache
+	overviewCache   shared[overview.Sources]
 	usageCache      shared[usageSamples]
 	faultState      faultState
 	fullDetector    fullDetector
@@ -206,7 +205,8 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	n.initTokens()
 	n.initPolicy()
 	n.initObserver()
-	if err := n.initChain(); err != nil {
+	n.initChain()
+	if err := n.loadHistory(view); err != nil {
 		return nil, err
 	}
 	if n.server, err = n.newAPIServer(); err != nil {

@@ -3,23 +3,18 @@ package node
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/overview"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // reportTimeout is how long an overview waits for a node that hangs. It is below observe.DefaultSlow, so that an open
 // page does not fill the log with slow requests.
 const reportTimeout = 750 * time.Millisecond
-
-type overviewCache struct {
-	shared[overview.Sources]
-	keepHistories sync.Map // ring.NodeID → rules.KeepHistory, as last reported; it stays while that node is down
-}
 
 // overview answers /_overview.
 func (n *Node) overview(mayRead func(prefix string) bool) *apitypes.Overview {
@@ -36,15 +31,7 @@ func (n *Node) statusOf(name string) apitypes.Status {
 	return apitypes.Status{}
 }
 
-func (n *Node) recentSources() overview.Sources {
-	return n.overviewCache.get(func() overview.Sources {
-		s := n.overviewSources()
-		for id, r := range s.Reports {
-			n.overviewCache.keepHistories.Store(id, r.KeepHistory)
-		}
-		return s
-	})
-}
+func (n *Node) recentSources() overview.Sources { return n.overviewCache.get(n.overviewSources) }
 
 func (n *Node) overviewSources() overview.Sources {
 	reports := n.askForReports() // first, so that the verdict is fresh even if this takes long
@@ -77,5 +64,9 @@ func (n *Node) askForReports() map[ring.NodeID]overview.Report {
 func (n *Node) selfReport(s apitypes.Status) overview.Report {
 	s.Moves = nil
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m apitypes.Member) bool { return m.Name != s.Node })
-	return overview.Report{Status: s, Traffic: n.config.Metrics.Traffic(), CertificateExpires: n.certificateExpires(), KeepHistory: *n.keepHistory.Load()}
+	r := overview.Report{Status: s, Traffic: n.config.Metrics.Traffic(), CertificateExpires: n.certificateExpires()}
+	if len(n.membersBelow(release.SharedHistory)) > 0 {
+		r.KeepHistory = n.history.Load().Periods(n.now())
+	}
+	return r
 }

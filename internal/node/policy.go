@@ -45,7 +45,8 @@ func (n *Node) initPolicy() {
 // applyPolicy implements access.Config.Apply.
 func (n *Node) applyPolicy(table *rules.Table) {
 	if table.Digest() != n.rules.Load().Digest() {
-		n.storeRules(table)
+		n.rules.Store(table)
+		n.noteRules()
 		n.chain.Ledger.Reload()
 		n.warnOfLargeQuotas()
 	}
@@ -119,7 +120,7 @@ func (n policyDisk) Load() (r policy.Record, found bool, err error) {
 }
 
 func (n policyDisk) Save(r policy.Record) error {
-	n.saveKeepHistory() // a change of -keep that has succeeded is part of the history
+	n.saveHistory() // a change of -keep that has succeeded is part of the history
 	return n.config.Directory.Save(datadir.PolicyFile, r)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -23,7 +24,11 @@ func (r readiness) Write(ctx context.Context, k key.Key, change register.Change,
 	if err != nil {
 		return register.Outcome{}, err
 	}
-	return r.write(ctx, parts, k, change, body, size)
+	outcome, err := r.write(ctx, parts, k, change, body, size)
+	if _, unknown := errors.AsType[*register.UnknownError](err); err == nil || unknown {
+		r.history.lastWrite.Store(int64(time.Since(r.history.opened)))
+	}
+	return outcome, err
 }
 
 func (r readiness) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {

@@ -2,42 +2,25 @@ package node
 
 import (
 	"context"
-	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/chain"
-	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
-	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // initChain builds the rules of a write, which the API needs before the node knows its cluster. The functions below are
 // called only once n.parts is set.
-func (n *Node) initChain() error {
-	var history rules.KeepHistory
-	if _, err := datadir.Load(n.config.Directory, datadir.KeepHistoryFile, &history); err != nil {
-		return err
-	}
-	if history == nil && n.identity.Initialized {
-		history = rules.KeepHistory{{}} // an earlier release has not noted its rules
-	}
-	n.keepHistory.Store(&history)
+func (n *Node) initChain() {
 	n.clock = &expiry.Clock{Own: n.wall, Standalone: func() bool { return n.parts.Load() != nil && len(n.view.Load().Members) == 1 }}
-	if n.policy.IsLost() {
-		n.rules.Store(n.policy.Rules()) // the node waits for the real ones, so these are no part of its history
-	} else {
-		n.storeRules(n.policy.Rules())
-	}
-	n.saveKeepHistory()
+	n.rules.Store(n.policy.Rules())
 	n.chain = chain.New(chain.Config{
-		Keys: readiness{n}, Rules: n.rules.Load, MembersBelow: n.membersBelow, Observe: n.observer.Keys, OnDamaged: n.observer.ReplacedDamaged,
+		Keys: readiness{n}, Rules: n.rules.Load, MembersBelow: n.membersBelow, Observe: n.observer.Keys, OnDamaged: n.observer.ReplacedDamaged, OnLoss: n.noteLoss,
 		Quota: quota.Config{
 			// These lists are not a client's, so they stay out of the metrics.
 			List: listing.New(n.listingConfig()).List, Read: n.readForDelete, Share: n.share, IsEvictor: n.leads,
@@ -53,59 +36,6 @@ func (n *Node) initChain() error {
 			Scan: func(r inventory.ScanRequest) (inventory.Scan, error) { return n.parts.Load().store.Scan(r) },
 		},
 	})
-	return nil
-}
-
-// storeRules also notes when the rules of -keep have changed.
-func (n *Node) storeRules(t *rules.Table) {
-	n.rules.Store(t)
-	history := *n.keepHistory.Load()
-	if n.view.Load() == nil && !n.identity.Initialized {
-		history = nil // a new node has had no rules before those of its cluster
-	}
-	if history, changed := history.With(t, n.now()); changed {
-		n.keepHistory.Store(&history)
-		n.keepHistoryDue.Store(true)
-	}
-}
-
-// runKeepHistory saves the history after each change, until ctx ends.
-func (n *Node) runKeepHistory(ctx context.Context) error {
-	defer n.saveKeepHistory()
-	for range sleep.Every(ctx, peer.HeartbeatInterval/2) {
-		n.saveKeepHistory()
-	}
-	return nil
-}
-
-// saveKeepHistory saves the history if it has changed. A full disk must not keep the node from starting.
-func (n *Node) saveKeepHistory() {
-	n.keepHistorySaving.Lock()
-	defer n.keepHistorySaving.Unlock()
-	if !n.keepHistoryDue.Swap(false) {
-		return
-	}
-	if err := n.config.Directory.Save(datadir.KeepHistoryFile, n.keepHistory.Load()); err != nil {
-		n.logger.Warn("the change of -keep could not be noted, so after a restart a restore may misjudge how far versions reach", "error", err)
-	}
-}
-
-// keptSince implements api.Config.KeptSince. Any node may have taken a delete, so the latest of their times counts.
-func (n *Node) keptSince(k string, isPrefix bool, now time.Time) (since time.Time, ok bool) {
-	since, ok = n.keepHistory.Load().Since(k, isPrefix, now)
-	if !ok || n.parts.Load() == nil || len(n.view.Load().Members) == 1 {
-		return since, ok
-	}
-	n.recentSources()
-	for _, id := range n.memberIDs() {
-		if history, known := n.overviewCache.keepHistories.Load(id); known && id != n.identity.Node {
-			other, hasRule := history.(rules.KeepHistory).Since(k, isPrefix, now)
-			if ok = ok && hasRule; other.After(since) {
-				since = other
-			}
-		}
-	}
-	return since, ok
 }
 
 // warnOfLargeQuotas warns if this node's share of all quotas does not fit on its disk.

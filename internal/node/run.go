@@ -95,7 +95,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 			return p.store.Scrub(ctx, store.Pace{Period: n.config.ScrubPeriod, BytesPerSecond: store.MaxScrubRate})
 		},
 		func(ctx context.Context) error { n.persistPeerProgress(ctx, p.peers); return nil },
-		n.resumeJoining, n.discardMovedLoop, n.policy.Run, n.runKeepHistory, n.keepTokenUses,
+		n.resumeJoining, n.discardMovedLoop, n.policy.Run, n.keepTokenUses,
 	)
 	t.hub = t.launch(taskCtx, p.runHub)
 	n.awaitRegistration(ctx)
@@ -107,6 +107,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	if n.haltCtx.Err() != nil {
 		return nil // the node must not serve; closing n.peersReady would let waiting client requests through
 	}
+	n.beginHistory()
 	close(n.peersReady)
 	if ctx.Err() != nil {
 		return nil
@@ -117,7 +118,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	if n.config.Serving != nil {
 		n.config.Serving()
 	}
-	t.repair = t.launch(taskCtx, p.repair.Run, n.chain.Expirer.Run, n.chain.Ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks, n.watchFaults, n.watchPauses)
+	t.repair = t.launch(taskCtx, p.repair.Run, n.chain.Expirer.Run, n.chain.Ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks, n.watchFaults, n.watchPauses, n.runHistory)
 	return nil
 }
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/retention"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // A Report is what a node says of itself to another node. Nodes of different releases exchange its JSON, so fields may
@@ -17,7 +17,7 @@ type Report struct {
 	Status             apitypes.Status   `json:"status"`
 	Traffic            apitypes.Traffic  `json:"traffic"`
 	CertificateExpires time.Time         `json:"certificate_expires,omitzero"`
-	KeepHistory        rules.KeepHistory `json:"keep_history,omitempty"`
+	KeepHistory        retention.Periods `json:"keep_history,omitempty"` // only beside release 0.5
 }
 
 // Sources holds all that an apitypes.Overview is made from.

@@ -14,6 +14,7 @@ const (
 	Markers         // a destroyed version leaves a marker, which no copy replaces
 	Restoring       // the policy can keep clients out while a backup is loaded
 
-	Policy = Markers   // the cluster can hold the tokens and rules
-	Own    = Restoring // of this release
+	Policy        = Markers   // the cluster can hold the tokens and rules
+	SharedHistory = Restoring // the nodes merge their histories of -keep
+	Own           = Restoring // of this release
 )

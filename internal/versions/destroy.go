@@ -83,6 +83,9 @@ func (kp Keeper) Destroy(ctx context.Context, d Destruction) (lacksMarker bool, 
 			kp.amend(ctx, v, &change, outcome.Written, keep)
 		}
 	}
+	if exists && !(wantsMarker && isMarked) {
+		kp.lose(d.Key, v.Replaced)
+	}
 	if exists && !(wantsMarker && isMarked) && len(d.Key) <= key.MaxVersioned {
 		for _, k := range []key.Key{CopyOf(d.Key, d.Version), amendmentOf(d.Key, d.Version)} {
 			if _, err := kp.Keys.Write(ctx, k, register.Change{Kind: register.Tombstone}, nil, 0); err != nil {
@@ -103,7 +106,8 @@ func (kp Keeper) removeMarkers(ctx context.Context, d Destruction) error {
 	}
 	for _, k := range []key.Key{amendmentOf(d.Key, d.Version), CopyOf(d.Key, d.Version)} {
 		rec, err := cas.ReadRecord(ctx, kp.Keys, k)
-		if new(inventory.SummaryOf(k, &rec)).IsMarker() {
+		if v := earlier(d.Key, d.Version, new(inventory.SummaryOf(k, &rec))); v.Destroyed {
+			kp.lose(d.Key, v.Replaced)
 			_, err = kp.Keys.Write(ctx, k, register.Change{Kind: register.Tombstone, Condition: register.IfVersion(rec.Version)}, nil, 0)
 		}
 		if err != nil && !cas.IsOvertaken(err) {

@@ -45,6 +45,7 @@ type Version struct {
 	Written                         register.Date  // of the first of those; zero if a release before 0.5 did not note it
 	Expires                         register.Deadline
 	Size                            int64
+	Permanent                       bool // it is known to have no deadline; release 0.4 noted none
 	Lease, OwnTTL                   bool
 	Type, Writer, Follows, Restores string
 
@@ -73,7 +74,7 @@ func amendmentOf(k key.Key, version register.Stamp) key.Key {
 func Current(k key.Key, r *register.Record) Version {
 	v := describe(k, r.Version, r.Value.Length, r.Field)
 	v.Type, v.Written, v.Expires, v.OwnTTL = r.MediaType(), r.Written(), r.Deadline(), r.Deadline() != 0 && !r.RuleLifetime().ByRule
-	if !v.Since.IsZero() {
+	if v.Permanent = v.Expires == 0; !v.Since.IsZero() {
 		date, _ := strings.CutSuffix(r.Field(sinceDateField), " "+v.Since.String())
 		v.Written = register.Date(number(date))
 	}
@@ -95,6 +96,7 @@ func earlier(k key.Key, stamp register.Stamp, stored *inventory.Summary) Version
 	v.Type, v.ReplacedBy, v.Deleted, v.OwnTTL = facts.Get(typeParameter), facts.Get(replacedByParameter), facts.Has(deletedParameter), facts.Has(ownTTLParameter)
 	v.Written, v.Replaced = register.Date(number(facts.Get(writtenParameter))), register.Date(number(facts.Get(replacedParameter)))
 	v.Expires = register.Deadline(number(facts.Get(expiresParameter)))
+	v.Permanent = v.Expires == 0 && (v.Written != 0 || v.Replaced != 0)
 	v.Copied, v.KeptUntil, v.Destroyed = stored.Version, stored.Deadline, stored.IsMarker()
 	return v
 }
@@ -129,14 +131,14 @@ func (v *Version) encode() string {
 
 // Original returns the record of a copy as the key itself had it, but with the copy's deadline. For a marker, it
 // returns no record.
-func Original(copyKey key.Key, copied register.Record, version register.Stamp) register.Record {
+func Original(copyKey key.Key, copied register.Record, version register.Stamp) (_ register.Record, wasPermanent bool) {
 	v := earlier("", version, new(inventory.SummaryOf(copyKey, &copied)))
 	if v.Destroyed || !copied.Present() {
-		return register.Record{}
+		return register.Record{}, false
 	}
 	copied.Version, copied.History, copied.Metadata = version, nil, register.WithField(copied.Metadata, register.ContentType, v.Type)
 	copied.SetWritten(v.Written)
-	return copied
+	return copied, v.Permanent
 }
 
 // WithoutHistory returns a copy of a value's metadata that says nothing of how the value came to be.

@@ -42,6 +42,9 @@ type Keeper struct {
 	Now     register.Calendar
 	// OnDamaged is called when a value is replaced without a copy, because no replica can read it. It may be nil.
 	OnDamaged func(context.Context, key.Key)
+	// OnLoss is called when a value under a rule leaves neither a copy nor a marker, so a restore cannot see that it is
+	// missing. It may be nil.
+	OnLoss func(k key.Key, replaced time.Time)
 }
 
 // ErrNotKept says that a write was not begun, because its copy may not have been stored.
@@ -63,9 +66,17 @@ type replacement struct {
 }
 
 // Write is Keys.Write. Further errors: ErrNotKept, ErrHeldLease, cas.ErrOvertaken.
-func (kp Keeper) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
+func (kp Keeper) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (outcome register.Outcome, err error) {
 	keep := kp.KeepFor(k)
-	if keep == 0 || len(k) > key.MaxVersioned { // the API refuses clients' writes of such a long key
+	if len(k) > key.MaxVersioned { // the API refuses clients' writes of such a long key
+		keep = 0
+	}
+	defer func() { // a rule may have come after the API's last check
+		if _, unknown := errors.AsType[*register.UnknownError](err); (err == nil || unknown) && kp.KeepFor(k) > keep {
+			kp.lose(k, 0)
+		}
+	}()
+	if keep == 0 {
 		return kp.Keys.Write(ctx, k, change, body, size)
 	}
 	value, err := cas.NewValue(body)
@@ -73,7 +84,7 @@ func (kp Keeper) Write(ctx context.Context, k key.Key, change register.Change, b
 		return register.Outcome{}, err
 	}
 	r := &replacement{Keeper: kp, key: k, change: change, size: size, keep: keep}
-	outcome, err := value.Write(ctx, func() (register.Change, error) {
+	outcome, err = value.Write(ctx, func() (register.Change, error) {
 		return r.prepare(ctx, change.Condition, value.IsLong())
 	}, func(change register.Change, body io.Reader) (register.Outcome, error) {
 		if r.copiesLater {
@@ -102,6 +113,7 @@ func (r *replacement) prepare(ctx context.Context, c register.Condition, mayCopy
 	follows := ""
 	switch {
 	case isDamaged && (register.IsOnlyDamage(err) || err == nil && !current.Present()):
+		r.lose(r.key, 0)
 		if err = nil; r.OnDamaged != nil {
 			r.OnDamaged(ctx, r.key)
 		}
@@ -185,6 +197,13 @@ func (kp Keeper) writeMarker(ctx context.Context, k key.Key, v *Version, keep ti
 	metadata := []register.Field{{Name: register.ContentType, Value: inventory.MarkerType + v.encode()}}
 	_, err := kp.Keys.Write(ctx, k, register.Change{Kind: register.Data, Metadata: metadata, Lifetime: register.Lifetime{TTL: keep}}, strings.NewReader(""), 0)
 	return err
+}
+
+// lose reports a loss. A zero date means now.
+func (kp Keeper) lose(k key.Key, replaced register.Date) {
+	if kp.OnLoss != nil && kp.KeepFor(k) != 0 {
+		kp.OnLoss(k, cmp.Or(replaced, kp.now()).Time())
+	}
 }
 
 func (kp Keeper) now() register.Date {

@@ -168,11 +168,12 @@ func checkRoundTrip(t *testing.T, text string, n int64, flags uint8) {
 		Key: "k", Since: register.Stamp{Time: register.Time(n)}, Written: register.Date(n), Expires: register.Deadline(n / 2), Replaced: register.Date(n / 3),
 		Type: text, Writer: text + "w", Follows: text + "f", Restores: text + "r", ReplacedBy: text + "b", Lease: flags&1 != 0, OwnTTL: flags&2 != 0, Deleted: flags&4 != 0,
 	}
+	want.Permanent = n == 1 // it has a date, and no deadline
 	copyKey, copied := CopyOf("k", want.Stamp), register.Record{Kind: register.Data, Metadata: []register.Field{{Name: register.ContentType, Value: want.encode()}}}
 	if got := earlier("k", want.Stamp, new(inventory.SummaryOf(copyKey, &copied))); got != want {
 		t.Fatalf("%+v comes back as %+v", want, got)
 	}
-	if got := Original(copyKey, copied, want.Stamp); got.MediaType() != text || got.Written() != want.Written {
+	if got, _ := Original(copyKey, copied, want.Stamp); got.MediaType() != text || got.Written() != want.Written {
 		t.Fatalf("the original of %+v is %+v", want, got)
 	}
 }
@@ -207,4 +208,33 @@ func TestRemovingMarkersLeavesTheValues(t *testing.T) {
 			t.Errorf("%v are left", r.records)
 		}
 	})
+}
+
+func TestValueThatLeavesNoTraceIsReported(t *testing.T) {
+	for name, lose := range map[string]func(*rig, register.Stamp){
+		"a destroy without a marker": func(r *rig, v register.Stamp) { r.Destroy(t.Context(), Destruction{Key: "k", Version: v}) },
+		"a marker is removed": func(r *rig, v register.Stamp) {
+			r.destroy(v)
+			r.Destroy(t.Context(), Destruction{Key: "k", Version: v, OnlyMarkers: true})
+		},
+		"a damaged value is deleted": func(r *rig, _ register.Stamp) { r.damaged["k"] = false; r.put("") },
+		"a long key expires": func(r *rig, _ register.Stamp) {
+			r.Write(t.Context(), key.Key(strings.Repeat("k", key.Max)), register.Change{Kind: register.Tombstone}, nil, 0)
+		},
+		"a rule comes while a write commits": func(r *rig, _ register.Stamp) {
+			var keep time.Duration
+			r.KeepFor, r.before["k"] = func(key.Key) time.Duration { return keep }, func() error { keep = time.Hour; return nil }
+			r.put("")
+		},
+	} {
+		runRig(t, func(r *rig) {
+			losses := 0
+			r.OnLoss = func(key.Key, time.Time) { losses++ }
+			first := r.put("first")
+			r.put("second")
+			if lose(r, first); losses != 1 {
+				t.Errorf("%s: %d losses", name, losses)
+			}
+		})
+	}
 }

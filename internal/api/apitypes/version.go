@@ -16,6 +16,8 @@ type Version struct {
 	Restores string `json:"restores,omitempty"` // the ETag that a restore took its value from
 	Expires  string `json:"expires,omitempty"`  // the deadline that it has, or had
 	OwnTTL   bool   `json:"own_ttl,omitempty"`  // that deadline is not a rule's
+	// Permanent says that it had no deadline. Of a version that release 0.4 has kept, that is unknown.
+	Permanent bool `json:"permanent,omitempty"`
 	// These say that a release before 0.5 left only a ballot in place of the date. See ApproximateBy.
 	WrittenApproximate  bool `json:"written_approximate,omitempty"`
 	ReplacedApproximate bool `json:"replaced_approximate,omitempty"`

@@ -14,6 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/release"
+	"github.com/estorajed/estorajed/internal/retention"
 	"github.com/estorajed/estorajed/internal/rules"
 )
 
@@ -31,7 +32,7 @@ func (in *incarnation) buildChain() {
 
 // buildServer builds the API for keys, lists and versions. A request for any other route fails the run.
 func (in *incarnation) buildServer() (err error) {
-	history, _ := rules.KeepHistory(nil).With(in.rules(), in.began)
+	history := retention.History{Rules: retention.RulesOf(in.rules())}
 	in.server, err = api.New(api.Config{
 		Keys: in.chain.Keys, List: in.newLister(false).List, MaxValueSize: 1 << 20, Rules: in.rules, MembersBelow: noMembers, Now: in.median.Now,
 		TimeLeft: in.chain.Expirer.TimeLeft, OnServed: in.chain.Expirer.Served, CountRequest: in.chain.Ledger.CountRequest,
