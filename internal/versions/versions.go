@@ -66,25 +66,21 @@ type replacement struct {
 }
 
 // Write is Keys.Write. Further errors: ErrNotKept, ErrHeldLease, cas.ErrOvertaken.
-func (kp Keeper) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (outcome register.Outcome, err error) {
+func (kp Keeper) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
 	keep := kp.KeepFor(k)
-	if len(k) > key.MaxVersioned { // the API refuses clients' writes of such a long key
-		keep = 0
-	}
-	defer func() { // a rule may have come after the API's last check
-		if _, unknown := errors.AsType[*register.UnknownError](err); (err == nil || unknown) && kp.KeepFor(k) > keep {
-			kp.lose(k, 0)
+	if keep == 0 || len(k) > key.MaxVersioned { // the API refuses clients' writes of such a long key
+		outcome, err := kp.Keys.Write(ctx, k, change, body, size)
+		if _, unknown := errors.AsType[*register.UnknownError](err); err == nil || unknown {
+			kp.lose(k, 0) // a rule may have come after the API's last check
 		}
-	}()
-	if keep == 0 {
-		return kp.Keys.Write(ctx, k, change, body, size)
+		return outcome, err
 	}
 	value, err := cas.NewValue(body)
 	if err != nil {
 		return register.Outcome{}, err
 	}
 	r := &replacement{Keeper: kp, key: k, change: change, size: size, keep: keep}
-	outcome, err = value.Write(ctx, func() (register.Change, error) {
+	outcome, err := value.Write(ctx, func() (register.Change, error) {
 		return r.prepare(ctx, change.Condition, value.IsLong())
 	}, func(change register.Change, body io.Reader) (register.Outcome, error) {
 		if r.copiesLater {
@@ -199,7 +195,7 @@ func (kp Keeper) writeMarker(ctx context.Context, k key.Key, v *Version, keep ti
 	return err
 }
 
-// lose reports a loss. A zero date means now.
+// lose reports a loss, if a rule covers the key. A zero date means now.
 func (kp Keeper) lose(k key.Key, replaced register.Date) {
 	if kp.OnLoss != nil && kp.KeepFor(k) != 0 {
 		kp.OnLoss(k, cmp.Or(replaced, kp.now()).Time())
