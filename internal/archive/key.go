@@ -116,7 +116,7 @@ func (j *Job) Copy(ctx context.Context, from, to string, w client.Write) (failed
 		failed = to
 		w.SHA256, w.Type, w.Encoding = info.SHA256, cmp.Or(w.Type, info.Type), info.Encoding
 		_, err := j.upload(ctx, to, w, value)
-		if unknown, ok := errors.AsType[*client.UnknownError](err); ok && unknown.Refused && w.TTL == "" { // a lifetime cannot be compared
+		if unknown, ok := errors.AsType[*client.UnknownError](err); ok && (unknown.Refused || w.Condition == client.IfAbsent) && w.TTL == "" { // a lifetime cannot be compared
 			if now, err := j.Stat(ctx, to); err == nil && bytes.Equal(now.SHA256, w.SHA256) && now.Type == w.Type && now.Encoding == w.Encoding {
 				return nil // the copy is there, whoever has made it
 			}

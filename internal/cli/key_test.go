@@ -132,6 +132,23 @@ func TestCopyWithALostAnswerSucceedsOnlyIfAllIsAsAsked(t *testing.T) {
 	}
 }
 
+func TestCopyWithALostAnswerBringsNoDeletedKeyBack(t *testing.T) {
+	var puts atomic.Int64
+	port := startServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch io.Copy(io.Discard, r.Body); {
+		case r.URL.Path == "/a":
+			serveValue("v", "v")(w, r)
+		case r.Method != http.MethodPut:
+			w.WriteHeader(http.StatusNotFound)
+		case puts.Add(1) == 1:
+			hangUp(w, r)
+		}
+	}))
+	if code, _, errs := runCommand(t, port, "cp", "a", "b"); code != exitUnknown || puts.Load() != 1 {
+		t.Errorf("exit code %d after %d writes; %s", code, puts.Load(), errs)
+	}
+}
+
 func TestWriteWithAnUnknownOutcomeIsRepeatedOnlyIfThatIsSafe(t *testing.T) {
 	short, long := filepath.Join(t.TempDir(), "short"), filepath.Join(t.TempDir(), "long")
 	if os.WriteFile(short, []byte("v"), 0o600) != nil || os.WriteFile(long, make([]byte, 2<<20), 0o600) != nil {
@@ -165,9 +182,11 @@ func TestWriteWithAnUnknownOutcomeIsRepeatedOnlyIfThatIsSafe(t *testing.T) {
 		{"put k " + long, hangUp, stored, exitSuccess, 2}, // the node never had the whole value
 		{"put k -if-match * " + short, lost, stored, exitUnknown, 1},
 		{"put k -if-match 1-1 " + short, lost, stored, exitSuccess, 2},
-		{"put k -if-absent " + short, lost, stored, exitSuccess, 2},
-		{"put k -if-absent " + short, lost, refusal(412), exitUnknown, 2},
-		{"put k -if-absent " + short, lost, refusal(403), exitUnknown, 2},
+		{"put k -if-match 1-1 " + short, lost, refusal(412), exitUnknown, 2},
+		{"put k -if-match 1-1 " + short, lost, refusal(403), exitUnknown, 2},
+		{"put k -if-absent " + short, lost, stored, exitUnknown, 1}, // the key may have been deleted since
+		{"put k -if-absent " + short, refusal(504), stored, exitUnknown, 1},
+		{"put k -if-absent " + long, hangUp, stored, exitSuccess, 2},
 		{"put k -if-absent " + short, refusal(429), refusal(412), exitRefused, 2},
 		{"rm k k", lost, stored, exitUnknown, 1},
 		{"rm k -if-match 1-1", lost, stored, exitSuccess, 2},

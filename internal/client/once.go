@@ -47,10 +47,11 @@ func (p *Pool) Delete(ctx context.Context, key string, cond Condition) error {
 	return p.once(ctx, cond, func(c Client) (bool, error) { return true, c.Delete(ctx, key, cond) })
 }
 
-// once is Retry for a write. After an attempt with an unknown outcome, it goes on only if the write's success would
-// break its own condition. Any other repeat could undo what somebody else has written since.
+// once is Retry for a write. After an attempt with an unknown outcome, it goes on only if the write names a version,
+// which never returns. Any other repeat could undo what somebody else has done since. That includes IfAbsent: it holds
+// again after a delete, for the repeat or for a first attempt that arrives late.
 func (p *Pool) once(ctx context.Context, cond Condition, try func(Client) (mayBeWhole bool, err error)) error {
-	repeatable := cond.IfNoneMatch == "*" || cond.IfMatch != "" && cond.IfMatch != "*"
+	repeatable := cond.IfMatch != "" && cond.IfMatch != "*"
 	var unknown *UnknownError
 	err := p.Retry(ctx, func(c Client, progressed func()) error {
 		mayBeWhole, err := try(c)
@@ -65,6 +66,9 @@ func (p *Pool) once(ctx context.Context, cond Condition, try func(Client) (mayBe
 	})
 	if err == nil || unknown == nil {
 		return err
+	}
+	if cond == IfAbsent { // the caller may look at the key next
+		_ = p.turnFrom(ctx, p.currentNode())
 	}
 	unknown.Refused = StatusOf(err) == http.StatusPreconditionFailed
 	return unknown
