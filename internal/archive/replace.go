@@ -22,7 +22,7 @@ type replacement struct {
 	path string
 }
 
-// newReplacement follows a symbolic link, and keeps the mode of a file that exists. It keeps the owner if it may.
+// newReplacement follows a symbolic link. If the file exists, its replacement is private until the commit.
 func newReplacement(path string, mode fs.FileMode) (*replacement, error) {
 	r := &replacement{path: path}
 	if target, err := filepath.EvalSymlinks(path); err == nil {
@@ -30,7 +30,7 @@ func newReplacement(path string, mode fs.FileMode) (*replacement, error) {
 	} else if _, err := os.Readlink(path); err == nil {
 		return nil, fmt.Errorf("cannot write %s: it is a symbolic link to a file that does not exist", path)
 	}
-	old, err := os.Stat(r.path)
+	_, err := os.Stat(r.path)
 	if err == nil {
 		if err := syscall.Access(r.path, mayWrite); err != nil { // a rename would ignore the file's protection
 			return nil, fmt.Errorf("cannot write %s: %w", r.path, err)
@@ -38,15 +38,8 @@ func newReplacement(path string, mode fs.FileMode) (*replacement, error) {
 		mode = 0o600
 	}
 	folder, _ := filepath.Split(r.path)
-	if r.file, err = os.OpenFile(folder+".estorajed-"+rand.Text(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode); err != nil {
+	if r.file, err = os.OpenFile(folder+".estorajed-"+rand.Text(), os.O_RDWR|os.O_CREATE|os.O_EXCL, mode); err != nil {
 		return nil, r.named(err)
-	}
-	if old != nil { // some file systems have neither owners nor modes
-		if owner, ok := old.Sys().(*syscall.Stat_t); ok {
-			_ = r.file.Chown(-1, int(owner.Gid)) // a member may keep the group, but only root the owner
-			_ = r.file.Chown(int(owner.Uid), -1)
-		}
-		_ = r.file.Chmod(old.Mode().Perm())
 	}
 	return r, nil
 }
@@ -64,10 +57,7 @@ func ReplaceFile(path string, mode fs.FileMode, write func(io.Writer) error) err
 	if err := write(r.file); err != nil {
 		return err
 	}
-	if err := r.commit(); err != nil {
-		return err
-	}
-	return atomicfile.SyncFolder(filepath.Dir(r.path))
+	return r.commit()
 }
 
 // fill replaces what an earlier call has written.
@@ -79,11 +69,49 @@ func (r *replacement) fill(source io.Reader) error {
 	return r.named(err)
 }
 
+// commit makes the new contents durable under the file's name, with the rights that the file has now.
 func (r *replacement) commit() error {
+	if err := atomicfile.CopyRights(r.file, r.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return r.overwrite()
+	}
 	if err := cmp.Or(r.file.Sync(), r.file.Close()); err != nil {
 		return r.named(err)
 	}
-	return os.Rename(r.file.Name(), r.path)
+	if err := os.Rename(r.file.Name(), r.path); errors.Is(err, syscall.EBUSY) {
+		return fmt.Errorf("cannot replace %s, because it is a mount point: mount its folder instead, or redirect the output, as in: estorajed get KEY >FILE", r.path)
+	} else if err != nil {
+		return err
+	}
+	folder, _ := filepath.Split(r.path)
+	if err := atomicfile.SyncFolder(folder + "."); !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	syscall.Sync() // the user may write in the folder, but not open it
+	return nil
+}
+
+// overwrite copies the contents into the old file. That is not atomic, but nothing else keeps rights that this user
+// cannot give, such as another owner.
+func (r *replacement) overwrite() error {
+	f, err := os.OpenFile(r.path, os.O_WRONLY|syscall.O_NOFOLLOW, 0)
+	if err != nil {
+		return r.named(err)
+	}
+	defer f.Close()
+	oldSize, oldErr := f.Seek(0, io.SeekEnd)
+	size, err := r.file.Seek(0, io.SeekEnd)
+	if err := cmp.Or(oldErr, err, r.file.Sync()); err != nil {
+		return r.named(err)
+	}
+	// The file grows first, so that a full disk leaves it as it was.
+	if _, err := io.Copy(f, io.NewSectionReader(r.file, oldSize, size)); err != nil {
+		return r.named(cmp.Or(f.Truncate(oldSize), err))
+	}
+	_, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(r.file, 0, oldSize))
+	if err := cmp.Or(err, f.Truncate(size), f.Sync()); err != nil {
+		return fmt.Errorf("%w; it may be partly overwritten", r.named(err))
+	}
+	return nil
 }
 
 // discard does nothing after a commit.

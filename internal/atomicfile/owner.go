@@ -21,23 +21,21 @@ const (
 // setAccess prepares f to become the file at path. Whoever could read the old file can read the new one, so a command
 // run as root does not lock the service out. A new file gets the given mode.
 func setAccess(f *os.File, path string, mode fs.FileMode) error {
-	var old, made unix.Stat_t
+	var old unix.Stat_t
 	if unix.Stat(path, &old) != nil {
 		if filepath.Base(path) != "ca.key" { // a node gets the CA's key only from security.InstallCA
 			GiveToService(f.Name())
 		}
 		return f.Chmod(mode)
 	}
-	// The service's sandbox forbids chown, even one that changes nothing.
-	if unix.Fstat(int(f.Fd()), &made) != nil || made.Uid != old.Uid || made.Gid != old.Gid {
-		if err := f.Chown(int(old.Uid), int(old.Gid)); err != nil {
-			return err
-		}
+	if err := copyOwner(f, &old); err != nil {
+		return err
 	}
+	_ = copyLabels(f, path) // a node must renew its certificate even if it may not set a label
 	if filepath.Ext(path) == ".key" {
 		old.Mode &^= 0o007
 	}
-	return f.Chmod(fs.FileMode(old.Mode & 0o777))
+	return copyPermissions(f, path, &old)
 }
 
 // MakeFolder creates a private folder and its parents, unless they exist.
