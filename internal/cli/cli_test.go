@@ -80,6 +80,7 @@ func TestMistakesNameTheirRemedy(t *testing.T) {
 		"put k -ttl soon":                "-ttl soon",
 		"put k -type json":               "is not a media type",
 		"rm a b -if-match 1-1":           "give only one",
+		"import -code-page cp857":        "unpack the archive",
 		"cp a a":                         "the same key",
 		"help darin":                     "did you mean drain?",
 		"serve":                          "to run a node, give only flags",

@@ -62,7 +62,7 @@ func (j *job) runOnBackup(ctx context.Context, in *invocation, work func(context
 	if in.args.Own["code-page"] != nil {
 		var known bool
 		if j.CodePage, known = tarfile.FindCodePage(in.args.Last("code-page")); !known {
-			return usagef("-code-page %s is unknown: write a name such as cp437, cp850, cp866, cp932, gbk, big5 or windows-1252", config.Quote(in.args.Last("code-page")))
+			return usagef("-code-page %s is not supported: write a name such as cp437, cp850, cp866, cp932, gbk, big5 or windows-1252; or unpack the archive with another program, and import the folder", config.Quote(in.args.Last("code-page")))
 		}
 	}
 	source, isFolder := in.stdin, false
