@@ -38,6 +38,7 @@ type Job struct {
 	Note        func(text string)      // is told what the user may not have meant; may be nil
 	Changed     func(key, how string)  // is told of keys that are replaced or restored, or would be; may be nil
 	Remark      func(key, text string) // is told of keys that are left out, or changed otherwise than one may expect; may be nil
+	Sending     func(size int64)       // is called before Put or Copy sends its value; may be nil
 	Links       Links
 	CodePage    tarfile.CodePage
 	Revive      bool // keys of a backup whose deadline has passed count as ordinary files

@@ -101,7 +101,9 @@ func restOfLongFile(source io.Reader) *io.SectionReader {
 }
 
 func (j *Job) upload(ctx context.Context, k string, w client.Write, value *io.SectionReader) (client.Result, error) {
-	w.Size = value.Size()
+	if w.Size = value.Size(); j.Sending != nil {
+		j.Sending(w.Size)
+	}
 	result, err := j.Pool.Put(ctx, k, w, func() io.Reader { return j.metered(io.NewSectionReader(value, 0, w.Size), w.Size) })
 	if err == nil && w.TTL != "" && w.TTL != "never" && result.TTL == 0 {
 		err = errors.New("it was stored without its TTL: upgrade all nodes")
@@ -110,12 +112,12 @@ func (j *Job) upload(ctx context.Context, k string, w client.Write, value *io.Se
 }
 
 // Copy copies a value with its type and encoding. w has the options of the write. failed is the key that an error concerns.
-func (j *Job) Copy(ctx context.Context, from, to string, w client.Write) (failed string, err error) {
+func (j *Job) Copy(ctx context.Context, from, to string, w client.Write) (result client.Result, failed string, err error) {
 	failed = from
-	err = j.Get(ctx, from, client.Condition{}, func(info client.Info, value *io.SectionReader) error {
+	err = j.Get(ctx, from, client.Condition{}, func(info client.Info, value *io.SectionReader) (err error) {
 		failed = to
 		w.SHA256, w.Type, w.Encoding = info.SHA256, cmp.Or(w.Type, info.Type), info.Encoding
-		_, err := j.upload(ctx, to, w, value)
+		result, err = j.upload(ctx, to, w, value)
 		if unknown, ok := errors.AsType[*client.UnknownError](err); ok && (unknown.Refused || w.Condition == client.IfAbsent) && w.TTL == "" { // a lifetime cannot be compared
 			if now, err := j.Stat(ctx, to); err == nil && bytes.Equal(now.SHA256, w.SHA256) && now.Type == w.Type && now.Encoding == w.Encoding {
 				return nil // the copy is there, whoever has made it
@@ -123,7 +125,8 @@ func (j *Job) Copy(ctx context.Context, from, to string, w client.Write) (failed
 		}
 		return err
 	})
-	return failed, err
+	result.Created = result.Created || err == nil && w.Condition == client.IfAbsent
+	return result, failed, err
 }
 
 // Remove deletes a key. With an empty condition, a key without a value is an error with the code errcode.NotFound.

@@ -14,7 +14,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/estorajed/estorajed/internal/daemon"
 	"github.com/estorajed/estorajed/internal/daemon/setup"
@@ -52,6 +51,7 @@ func usagef(format string, args ...any) error { return usageError{fmt.Errorf(for
 // An invocation is one run of the program: all that a command may use.
 type invocation struct {
 	command command
+	typed   []string // the whole command line
 	words   []string // the arguments after the command's name, without the flags
 	args    config.Args
 	config  config.Config
@@ -76,7 +76,7 @@ func Run(ctx context.Context, build Build, args, environ []string, stdin io.Read
 	if len(args) > 0 && args[0] == tether.GuardCommand {
 		return report(stderr, tether.Guard(args[1:], environ, stderr))
 	}
-	in := &invocation{build: build, environ: environ, getenv: config.EnvLookup(environ), readFile: config.ReadFile, stdin: stdin, stdout: stdout, stderr: stderr}
+	in := &invocation{typed: args, build: build, environ: environ, getenv: config.EnvLookup(environ), readFile: config.ReadFile, stdin: stdin, stdout: stdout, stderr: stderr}
 	if err := in.parse(args); err != nil {
 		return report(stderr, usageError{err})
 	}
@@ -108,19 +108,23 @@ func (in *invocation) parse(args []string) (err error) {
 		in.command, err = lookupCommand("help")
 	case in.args.Version:
 		in.command, err = lookupCommand("version")
-	case in.command.name == "rm" && slices.ContainsFunc(in.args.Unknown, isRecursiveFlag):
-		err = errors.New("rm deletes single keys; for all keys of a folder, write: estorajed delete -prefix FOLDER/")
+	case in.command.name == "rm" && in.hasForeign("rR", "recursive", "prefix"):
+		err = in.withRightLine(errors.New("rm deletes single keys, and 'estorajed delete -prefix FOLDER/' those of a folder"))
+	case err != nil && in.args.Unknown != nil:
+		err = in.withRightLine(err)
+	case err == nil && in.command.name == "put" && in.args.Own["into"] != nil:
+		if len(in.words) == 0 || slices.Contains(in.words, "") {
+			err = errors.New("put -into FOLDER FILE... needs more arguments; for example: estorajed put -into backups/ mon.sql")
+		}
 	case err == nil && in.command.name != "help": // help ignores further words, as in 'help plan stop'
-		err = in.command.checkWords(in.words)
+		if err = in.command.checkWords(in.words); err != nil {
+			err = in.withRightLine(err)
+		}
 	}
 	if err == nil && !in.command.noSettings {
 		in.config, err = in.readConfig()
 	}
 	return err
-}
-
-func isRecursiveFlag(typed string) bool {
-	return slices.Contains([]string{"r", "R", "rf", "fr", "recursive", "prefix"}, strings.TrimLeft(typed, "-"))
 }
 
 // findCommand returns the command that the first word names. Flags may stand before it, so the flags of all commands

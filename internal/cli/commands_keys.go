@@ -18,8 +18,10 @@ func everydayCommands() []command {
 		{
 			name: "put", args: "KEY [FILE]", run: put, example: "put photos/cat.png cat.png -ttl 30d",
 			summary: "store a file, or standard input, as a key's value",
-			details: "It replaces a value that exists. The node checks the value's checksum. " + codes,
+			details: "It replaces a value that exists. The node checks the value's checksum. " +
+				"'estorajed put -into FOLDER FILE...' stores files under their names. " + codes,
 			flags: []config.Flag{
+				{Name: "into", Placeholder: "FOLDER", Description: "all arguments are files; store each in this folder of keys, under its name"},
 				ttl,
 				{Name: "type", Placeholder: "TYPE", DefaultHelp: "by the key's extension", Description: "the media type, such as text/plain"},
 				{Name: "if-absent", Description: "only if the key has no value"},

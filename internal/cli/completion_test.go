@@ -43,6 +43,8 @@ func (c command) firstWords() []string {
 
 func (c command) takesFile() bool { return c.args == "[BACKUP]" || c.args == "KEY [FILE]" }
 
+func takesLocalFolder(f config.Flag) bool { return f.Placeholder == "FOLDER" && f.Name != "into" }
+
 // bashCompletion returns the completion script for bash. The bash-completion package loads the script, but the script
 // calls none of that package's functions.
 func bashCompletion(groups []config.FlagGroup) string {
@@ -76,7 +78,7 @@ func bashCompletion(groups []config.FlagGroup) string {
 			action = "[[ $joined ]] && words='" + choices + "'"
 		case f.Placeholder == "FILE":
 			action = "compopt -o default; return"
-		case f.Placeholder == "FOLDER":
+		case takesLocalFolder(f):
 			action = "compopt -o dirnames; return"
 		case choices != "":
 			action = "words='" + choices + "'"
@@ -183,7 +185,7 @@ func zshSpec(f config.Flag) string {
 		separator, placeholder, action = "=-", "::VALUE", "("+choices+")" // the value is optional and must follow '='
 	case f.Placeholder == "FILE":
 		action = "_files"
-	case f.Placeholder == "FOLDER":
+	case takesLocalFolder(f):
 		action = "_files -/"
 	case choices != "":
 		action = "(" + choices + ")"

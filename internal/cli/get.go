@@ -39,16 +39,23 @@ func get(ctx context.Context, in *invocation) error {
 		defer f.Close()
 		out, path = f, ""
 	}
-	return runKeyJob(ctx, in, readSilence, func(j *job) error {
+	return runKeyJob(ctx, in, readSilence, func(j *job) (err error) {
+		g, done := guess{invocation: in}, ""
 		if path == "" {
-			return j.failed(k, j.Get(ctx, k, cond, func(_ client.Info, value *io.SectionReader) error {
+			err = j.Get(ctx, k, cond, func(_ client.Info, value *io.SectionReader) error {
 				j.meter.mute(true)
 				return printValue(out, value, len(in.words) > 1)
-			}), "")
-		}
-		err := j.GetFile(ctx, k, cond, path)
-		if err == nil {
+			})
+		} else if err = j.GetFile(ctx, k, cond, path); err == nil {
 			j.tell("wrote", path)
+			if done = "it has created the file " + showKey(path); info != nil {
+				done = "it has replaced the file " + showKey(path) + describeOld(info.Size(), info.ModTime())
+			}
+		}
+		if err == nil {
+			j.warn(j.doubtGet(ctx, g, k, path, info), done)
+		} else if isAbsent(err) || errors.Is(err, os.ErrNotExist) {
+			defer j.warn(j.doubtAbsent(ctx, g, k, path), "")
 		}
 		return j.failed(k, err, "")
 	})
@@ -83,7 +90,7 @@ func (in *invocation) fileArgument() (path string, info os.FileInfo, err error) 
 	case path == "": // most likely a script's variable is not set
 		return "", nil, usagef("the file's name is empty")
 	case strings.HasSuffix(path, "/") || info != nil && info.IsDir():
-		return "", nil, usagef("%s is a folder: name a file; 'estorajed import' and 'estorajed export' take whole folders", config.Quote(path))
+		return "", nil, usageError{in.withRightLine(fmt.Errorf("%s is a folder, but FILE must be a file", config.Quote(path)))}
 	}
 	return path, info, nil
 }

@@ -32,12 +32,19 @@ func (in *invocation) keys(words ...string) (keys []string, err error) {
 				return nil, usagef("-escaped: %w; write %%25 for a percent sign", err)
 			}
 		}
-		if _, err := key.FromPath(client.KeyPath(k)); err != nil {
-			return nil, usagef("%.80s: %w", showKey(k), err)
+		if err := checkKey(k); err != nil {
+			return nil, err
 		}
 		keys = append(keys, k)
 	}
 	return keys, nil
+}
+
+func checkKey(k string) error {
+	if _, err := key.FromPath(client.KeyPath(k)); err != nil {
+		return usagef("%.80s: %w", showKey(k), err)
+	}
+	return nil
 }
 
 // condition reads -if-match and -if-absent. An ETag may lack its quotes, which a shell takes away.
@@ -56,8 +63,8 @@ func (in *invocation) condition() (client.Condition, error) {
 	return client.Condition{IfMatch: `"` + tag + `"`}, nil
 }
 
-// writeOptions reads the flags of a write to the key k.
-func (in *invocation) writeOptions(k string) (w client.Write, err error) {
+// writeOptions reads the flags of a write.
+func (in *invocation) writeOptions() (w client.Write, err error) {
 	w.TTL, w.Type = config.TrimValue(in.args.Last("ttl")), config.TrimValue(in.args.Last("type"))
 	if _, err := rules.ParseTTL(w.TTL); err != nil && in.args.Own["ttl"] != nil {
 		return w, usagef("-ttl %s: %w", config.Quote(w.TTL), err)
@@ -71,21 +78,7 @@ func (in *invocation) writeOptions(k string) (w client.Write, err error) {
 	if rules.LacksUnit(w.TTL) {
 		in.note(fmt.Sprintf("-ttl %s has no unit, so it means seconds: %[1]ss", w.TTL))
 	}
-	if doubt := doubtKey(k); doubt != "" {
-		in.note(showKey(k) + " is taken as it is: " + doubt)
-	}
 	return w, nil
-}
-
-// doubtKey says why a key is most likely a mistake, or returns "".
-func doubtKey(k string) string {
-	switch {
-	case strings.HasPrefix(k, "/") || strings.HasPrefix(k, "./") || strings.Contains(k, "://"):
-		return "a key is no URL and no path of a file: write it like photos/cat.png"
-	case strings.HasSuffix(k, "/") || strings.HasSuffix(k, "*"):
-		return "it names one key, and not the keys of a folder"
-	}
-	return ""
 }
 
 // runKeyJob connects to the cluster, and does the work while the meter shows its progress.
@@ -128,7 +121,7 @@ func (j *job) failed(k string, err error, refusal string) error {
 		code, text = exitUnknown, "the answer to the write was lost, and the key has changed since, by this write or by another: look at the key"
 	case isUnknown:
 		code, text = exitUnknown, unknown.Error()
-	case client.CodeOf(err) == errcode.NotFound:
+	case isAbsent(err):
 		code, text = exitAbsent, strings.TrimSuffix("there is no such key; "+doubtKey(k), "; ")
 	case client.StatusOf(err) == http.StatusPreconditionFailed:
 		code, text = exitRefused, cmp.Or(refusal, "the key does not have the version of -if-match")+"; nothing was changed"
@@ -138,3 +131,5 @@ func (j *job) failed(k string, err error, refusal string) error {
 	j.meter.println(j.meter.out, "estorajed: "+showKey(k)+": "+printable(text))
 	return exitCode(code)
 }
+
+func isAbsent(err error) bool { return client.CodeOf(err) == errcode.NotFound }

@@ -44,6 +44,9 @@ func ls(ctx context.Context, in *invocation) error {
 	})
 	if !matched {
 		in.advise(q.Prefix)
+		if line := (guess{invocation: in}).list(withoutHost(q.Prefix)); err == nil && line != in.line("ls", q.Prefix) {
+			in.note("no key begins with " + showKey(q.Prefix) + "; " + youMeant + line)
+		}
 	}
 	return endList(ctx, out, notes, err)
 }

@@ -47,7 +47,7 @@ func withOutput(mode fs.FileMode, run func(context.Context, *invocation) error) 
 	}
 }
 
-var toFile = config.Flag{Name: "to", Placeholder: "FILE", Description: "write to this file; it is replaced only on success, and keeps its owner and mode"}
+var toFile = config.Flag{Name: "to", Placeholder: "FILE", Description: "write to this file; it is replaced only on success, and keeps its rights"}
 
 func writeJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)

@@ -15,7 +15,10 @@ import (
 )
 
 // A ListQuery selects keys. The zero value selects all.
-type ListQuery struct{ Prefix, After, Delimiter string }
+type ListQuery struct {
+	Prefix, After, Delimiter string
+	Limit                    int // of one request; 0 for none
+}
 
 // ListNotes say why a list may not have all keys.
 type ListNotes struct {
@@ -72,6 +75,9 @@ func (c Client) OpenList(ctx context.Context, q ListQuery, mediaType string) (*h
 		if value != "" {
 			query.Set(name, value)
 		}
+	}
+	if q.Limit > 0 {
+		query.Set("limit", fmt.Sprint(q.Limit))
 	}
 	resp, err := c.Call(ctx, Request{Path: "/_keys", Query: query, Header: http.Header{"Accept": {mediaType}}})
 	if refusal, ok := errors.AsType[*StatusError](err); ok && refusal.Code == errcode.NoEndpoint {

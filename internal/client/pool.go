@@ -49,6 +49,9 @@ func NewPool(c PoolConfig) *Pool {
 // Len returns how many servers the pool may use.
 func (p *Pool) Len() int { return len(p.clients) }
 
+// Current returns the server that is in use, for a request that is not worth a retry.
+func (p *Pool) Current() Client { return p.clients[p.currentNode()] }
+
 // Retries returns how many attempts were repeated.
 func (p *Pool) Retries() int64 { return p.retries.Load() }
 

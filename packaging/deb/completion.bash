@@ -31,13 +31,13 @@ _estorajed() {
 	-to) compopt -o dirnames; return ;;
 	-policy) compopt -o default; return ;;
 	-update) compopt -o default; return ;;
-	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -allow-host | -max-value-size | -cache-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -keep | -audit | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -if-match | -url | -ttl | -type | -prefix | -key | -except | -into | -links | -code-page | -at | -read | -write | -like | -drop | -wait | -conflict-exit-code) return ;;
+	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -allow-host | -max-value-size | -cache-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -keep | -audit | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -if-match | -url | -into | -ttl | -type | -prefix | -key | -except | -links | -code-page | -at | -read | -write | -like | -drop | -wait | -conflict-exit-code) return ;;
 	esac
 	# Flags may stand before the command.
 	for ((i = 1; i < COMP_CWORD; i++)); do
 		case ${COMP_WORDS[i]} in
 		get) flags+=' -if-match -escaped -url -cacert -token-from' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
-		put) flags+=' -ttl -type -if-absent -if-match -json -escaped -url -cacert -token-from' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
+		put) flags+=' -into -ttl -type -if-absent -if-match -json -escaped -url -cacert -token-from' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
 		ls) flags+=' -l -r -url -cacert -token-from' next='' ;;
 		stat) flags+=' -json -escaped -url -cacert -token-from' next='' ;;
 		cp) flags+=' -overwrite -if-match -ttl -type -escaped -url -cacert -token-from' next='' ;;
