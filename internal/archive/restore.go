@@ -150,14 +150,20 @@ func (j *Job) Apply(ctx context.Context, s Step) error {
 		only = client.IfAbsent
 	}
 	var result client.Result
-	attempts, err := j.send(ctx, func(c client.Client) (err error) {
-		result, err = c.Restore(ctx, s.Key, s.Wanted, only)
-		return err
+	var last error
+	attempts, err := j.send(ctx, func(c client.Client) error {
+		if only == client.IfAbsent && client.LeavesOpen(last) { // a repeat could undo a delete that has come since
+			return nil
+		}
+		result, last = c.Restore(ctx, s.Key, s.Wanted, only)
+		return last
 	})
 	if err == nil && s.Wanted.Expires == "" && result.TTL != 0 {
 		j.problem(s.Key, "it now has the deadline of its rule, but may have been permanent, which release 0.4 did not note; PATCH with ?ttl=never removes the deadline")
 	}
 	switch status := client.StatusOf(err); {
+	case err == nil && last != nil:
+		j.problem(s.Key, "the answer was lost, so it may not be restored: look at the key, and run the command again")
 	case err == nil && result.Unchanged:
 		j.Progress.Unchanged.Add(1)
 	case err == nil:

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -77,4 +78,16 @@ func TestApproximateDateNearTheTimeIsInDoubt(t *testing.T) {
 			t.Errorf("dated %v after the time: relies %v, matters %v", after, relies, matters)
 		}
 	}
+}
+
+func TestUndeleteWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
+	c, requests := newFakeCluster(t, nil), 0
+	c.fault = func(*http.Request, int) int { requests++; return 0 }
+	j := c.job(t)
+	j.expect(t, j.Apply(t.Context(), Step{Key: "k", Wanted: apitypes.Version{ETag: "1"}}), "k", "the answer was lost")
+	c.change(func() {
+		if requests != 1 {
+			t.Errorf("it was sent %d times", requests)
+		}
+	})
 }

@@ -55,7 +55,7 @@ func (p *Pool) once(ctx context.Context, cond Condition, try func(Client) (mayBe
 	var unknown *UnknownError
 	err := p.Retry(ctx, func(c Client, progressed func()) error {
 		mayBeWhole, err := try(c)
-		if unknown != nil || !mayBeWhole || !leavesOpen(err) {
+		if unknown != nil || !mayBeWhole || !LeavesOpen(err) {
 			return err
 		}
 		if unknown = (&UnknownError{Cause: err}); !repeatable {
@@ -74,8 +74,8 @@ func (p *Pool) once(ctx context.Context, cond Condition, try func(Client) (mayBe
 	return unknown
 }
 
-// leavesOpen reports whether a write that has failed with err may have taken effect.
-func leavesOpen(err error) bool {
+// LeavesOpen reports whether a write that has failed with err may have taken effect.
+func LeavesOpen(err error) bool {
 	if lost, ok := errors.AsType[*ConnectionError](err); ok {
 		return !lost.NotSent()
 	}
