@@ -1,13 +1,9 @@
 package tether
 
 import (
-	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"os/signal"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -34,30 +30,6 @@ func catchSignals() chan os.Signal {
 		}
 	}
 	return signals
-}
-
-// startWitness starts a process in the caller's group that reports its signals. It returns the witness's
-// orders for the guard, or nil if the system has no shell.
-//
-// The witness is a shell, so that killall and pidof do not take it for this program. It has the command's words and
-// environment, so that a search by those, as with pkill -f, finds both or neither.
-func startWitness(words, environ []string) (orders io.Reader, stop func()) {
-	var script strings.Builder
-	for _, s := range passedOn {
-		fmt.Fprintf(&script, "trap 'echo %s %d; again=1' %[2]d; ", orderSeen, s)
-	}
-	script.WriteString(`echo; while again=; read line || [ "$again" ]; do :; done`) // a signal may interrupt read
-	cmd := &exec.Cmd{Path: "/bin/sh", Args: append([]string{"sh", "-c", script.String(), "witness"}, words...), Env: environ}
-	_, inErr := cmd.StdinPipe() // its end also ends the witness, should the caller be killed
-	orders, outErr := cmd.StdoutPipe()
-	if inErr != nil || outErr != nil || cmd.Start() != nil {
-		return nil, func() {}
-	}
-	_, _ = fmt.Fscanln(orders) // the traps are set, or the witness is dead
-	return orders, func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	}
 }
 
 // A receiver is one of the processes that show whom a signal was sent to.

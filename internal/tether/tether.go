@@ -57,8 +57,8 @@ type Command struct {
 	guard   *exec.Cmd
 	socket  *os.File
 	signals chan os.Signal
-	witness io.Reader // nil if there is none
-	dismiss func()    // ends the witness
+	witness <-chan int // nil if there is none
+	dismiss func()     // ends the witness
 	// Interrupted is set by Wait if Ctrl-C has killed the command.
 	Interrupted bool
 }
@@ -66,8 +66,8 @@ type Command struct {
 // Start starts the command. From now on, the signals that this process gets are meant for the command.
 func Start(config Config) (*Command, error) {
 	c := &Command{signals: catchSignals()}
-	c.witness, c.dismiss = startWitness(config.Args, config.Env) // first, so that it does not inherit the guard's socket
-	if interruptIgnored {                                        // the guard and the command inherit that, but the command may set a handler
+	c.witness, c.dismiss = startWitness("/bin/sh", config.Args, config.Env) // first, so that it does not inherit the guard's socket
+	if interruptIgnored {                                                   // the guard and the command inherit that, but the command may set a handler
 		signal.Ignore(unix.SIGINT)
 		defer signal.Notify(c.signals, unix.SIGINT)
 	}
@@ -75,9 +75,6 @@ func Start(config Config) (*Command, error) {
 		signal.Stop(c.signals)
 		c.dismiss()
 		return nil, err
-	}
-	if c.witness != nil {
-		go io.Copy(c.socket, c.witness)
 	}
 	return c, nil
 }
@@ -130,8 +127,15 @@ func (c *Command) Wait() (code int, err error) {
 			if typed = typed || mayBeTyped; c.witness != nil || !mayBeTyped {
 				fmt.Fprintln(c.socket, orderSignal, int(s.(syscall.Signal)))
 			}
+		case s, open := <-c.witness:
+			if !open {
+				c.witness = nil
+			} else if s != 0 {
+				fmt.Fprintln(c.socket, orderSeen, s)
+			}
 		case err := <-answered:
 			if err != nil {
+				c.dismiss() // or each killed witness would be replaced
 				killFamily()
 				return 0, errors.New("the process that guarded the command has died, so the command was killed")
 			}
