@@ -30,6 +30,7 @@ func TestFirstDay(t *testing.T) {
 	d.prepare(all)
 	runSteps(t, []step{
 		{"the commands work as printed", d.followPage},
+		{"the timers of a job under a lock run it once", d.testLockTimer},
 		{"a dead machine is replaced", d.testReplacement},
 		{"a node signs anew in its sandbox", d.testRenewal},
 		{"the nightly backup brings a lost cluster back", d.testRestore},
