@@ -98,7 +98,7 @@ func guessContentType(k key.Key) string {
 const maxExtensionLength = len(".webmanifest")
 
 // typesByExtension follows the registry of IANA (https://www.iana.org/assignments/media-types) and, for JavaScript, RFC
-// 9239. Text is assumed to be UTF-8. JSON and XML declare their encoding themselves.
+// 9239. Text is assumed to be UTF-8; see charset.go. JSON and XML declare their encoding themselves.
 var typesByExtension = map[string]string{
 	"txt": "text/plain; charset=utf-8", "text": "text/plain; charset=utf-8", "log": "text/plain; charset=utf-8",
 	"md": "text/markdown; charset=utf-8", "csv": "text/csv; charset=utf-8", "ics": "text/calendar; charset=utf-8", "vtt": "text/vtt; charset=utf-8",

@@ -81,3 +81,29 @@ func TestMissingContentTypeIsDerivedFromTheKey(t *testing.T) {
 		}
 	}
 }
+
+func TestGuessedCharsetYieldsToTheValue(t *testing.T) {
+	c, _ := configWithTokens(t, nil, rootToken)
+	c.Tokens = nil
+	s := newTestServer(t, c)
+	for _, tc := range []struct{ path, header, stored, value, want string }{
+		{path: "/a.html", value: `<META http-equiv="Content-Type" content="text/html; charset=ISO-8859-1">`, want: "text/html"},
+		{path: "/a.html", value: `<meta charset='iso-2022-jp'>`, want: "text/html"},
+		{path: "/a.html", value: `<meta charset="UTF-8">`, want: "text/html; charset=utf-8"},
+		{path: "/a.html", value: "café", want: "text/html; charset=utf-8"},
+		{path: "/a.html", value: "\xff\xfea\x00", want: "text/html"},
+		{path: "/a.css", value: `@charset "koi8-r";`, want: "text/css"},
+		{path: "/a.js", value: "// caf\xe9", want: "text/javascript"},
+		{path: "/a.txt", value: "<meta charset=latin1> é \xff", want: "text/plain; charset=utf-8"},
+		{path: "/a.txt", value: strings.Repeat("a", chunkBytes-3) + "😀", want: "text/plain; charset=utf-8"},
+		{"/a.txt", "Content-Encoding", "gzip", "\x1f\x8b", "text/plain; charset=utf-8"},
+		{"/a.txt", "Content-Type", "text/plain; charset=utf-8", "\xe9", "text/plain; charset=utf-8"},
+	} {
+		callHandler(s, "PUT", tc.path, headers(tc.header, tc.stored), strings.NewReader(tc.value))
+		for _, method := range []string{"GET", "HEAD"} {
+			if got := callHandler(s, method, tc.path, nil, nil).Header().Get("Content-Type"); got != tc.want {
+				t.Errorf("%s of %.80q: got %s", method, tc, got)
+			}
+		}
+	}
+}

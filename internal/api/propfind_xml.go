@@ -151,7 +151,7 @@ func (m *multistatus) property(item *listing.Item, name xml.Name) (value string,
 	case name.Local == "getcontentlength":
 		return strconv.FormatInt(item.Length, 10), true
 	case name.Local == "getcontenttype":
-		return escapeXML(cmp.Or(item.Type, guessContentType(item.Key))), true
+		return escapeXML(cmp.Or(item.Type, baseMediaType(guessContentType(item.Key)))), true // a list does not see the encoding
 	case name.Local == "getetag":
 		return entityTag(item.Version), true
 	}

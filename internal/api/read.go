@@ -115,7 +115,11 @@ func (x *exchange) sendValue(record *register.Record, value io.ReadSeeker) error
 	if err := x.addDigest(value, length); err != nil {
 		return err
 	}
+	checksCharset := part.start == 0 && x.guessesCharset(record)
 	if x.request.Method == http.MethodHead {
+		if checksCharset { // if the value cannot be read, the guess stands
+			_ = x.readChunks(value, min(length, chunkBytes), "", func(chunk []byte, _ int64) error { x.correctCharset(chunk); return nil })
+		}
 		x.WriteHeader(status)
 		return nil
 	}
@@ -127,7 +131,7 @@ func (x *exchange) sendValue(record *register.Record, value io.ReadSeeker) error
 			return fmt.Errorf("seek to byte %d of the value: %w", part.start, err)
 		}
 	}
-	return x.stream(status, value, part.length)
+	return x.stream(status, value, part.length, checksCharset)
 }
 
 // addDigest sets Repr-Digest to the digest of the whole value, if the client asked for it. With HEAD, a client can thus
@@ -167,13 +171,16 @@ func rangeNotSatisfiable(length int64) error {
 // stream sends length bytes of value. It reads the first chunk before sending the status. If that read fails, the
 // client can still get an error response. On a later error the connection is cut, and the client notices the missing
 // bytes.
-func (x *exchange) stream(status int, value io.Reader, length int64) error {
+func (x *exchange) stream(status int, value io.Reader, length int64, checksCharset bool) error {
 	if length == 0 {
 		x.WriteHeader(status)
 		return nil
 	}
 	return x.readChunks(value, length, "to send it", func(chunk []byte, bytesRead int64) error {
 		if x.status == 0 {
+			if checksCharset {
+				x.correctCharset(chunk)
+			}
 			x.WriteHeader(status)
 		}
 		began := time.Now()
