@@ -68,7 +68,11 @@ func (x *exchange) browse() error {
 
 func (x *exchange) redirectToFolder() error {
 	escaped := x.request.URL.EscapedPath()
-	x.Header().Set("Location", "./"+escaped[strings.LastIndex(escaped, "/")+1:]+"/")
+	location := "./" + escaped[strings.LastIndex(escaped, "/")+1:] + "/"
+	if query := x.request.URL.RawQuery; query != "" {
+		location += "?" + query
+	}
+	x.Header().Set("Location", location)
 	x.Header()["Cache-Control"] = noCache
 	x.WriteHeader(http.StatusFound)
 	return nil

@@ -47,6 +47,7 @@ func TestOnlyABrowserAtAPublicFolderGetsMoreThanTheKey(t *testing.T) {
 		{"", "/pub/none", 404, 404, ""},
 		{"", "/pub/sub%2F", 404, 404, ""},
 		{"", "/pub/sub", 404, 302, "\n./sub/"},
+		{"", "/pub/sub?q=a%20b", 404, 302, "\n./sub/?q=a%20b"},
 		{"", "/pub", 401, 302, "\n./pub/"}, // whether the private key exists or not
 		{"", "/empty", 401, 302, "\n./empty/"},
 		{"owner", "/pub", 200, 200, "value of pub\n"},
@@ -66,6 +67,11 @@ func TestOnlyABrowserAtAPublicFolderGetsMoreThanTheKey(t *testing.T) {
 	for path, want := range map[string]int{"/pub": 401, "/pub/": 404, "/pub/sub": 404} {
 		if got := open("", path, "text/html, image/gif, image/jpeg, */*; q=0.2").Code; got != want {
 			t.Errorf("a Java program gets %d for %s, want %d", got, path, want)
+		}
+	}
+	for accept, want := range map[string]int{"*/*": 404, "text/html;q=0, */*": 404, "text/html; q=0.0": 404, "text/html;q=0.1": 200} {
+		if r := open("", "/pub/", accept); r.Code != want || r.Header().Get("Vary") != "Accept" {
+			t.Errorf("Accept: %s gets %d %v, want %d and Vary", accept, r.Code, r.Header(), want)
 		}
 	}
 	index, direct := open("", "/pub/site/", "text/html").Header(), open("", "/pub/site/index.html", "text/html").Header()

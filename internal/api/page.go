@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,8 +24,12 @@ func IsPageRoute(label string) bool {
 // opensPage reports whether a request comes from a browser's address bar.
 func opensPage(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead) &&
-		slices.ContainsFunc(r.Header["Accept"], func(accept string) bool { return strings.Contains(accept, "text/html") })
+		slices.ContainsFunc(r.Header["Accept"], func(accept string) bool {
+			return strings.Contains(accept, "text/html") && !refusedHTML.MatchString(accept)
+		})
 }
+
+var refusedHTML = regexp.MustCompile(`text/html\s*;\s*[qQ]=0(\.0*)?\s*(,|$)`)
 
 func (x *exchange) redirectToPage() error {
 	x.Header().Set("Location", ui.Path)

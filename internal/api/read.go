@@ -58,6 +58,9 @@ func (x *exchange) readIfPresent(served func(key.Key, *register.Record)) (found 
 
 // answerAbsent sends a 404 without a body, so a script that captures curl's output gets an empty string.
 func (x *exchange) answerAbsent() error {
+	if !x.browses && x.isPublic(folderOf(x.key)) { // a browser may get a folder here
+		x.Header().Add("Vary", "Accept")
+	}
 	x.Header()["Content-Length"] = zeroLength
 	x.Header()["Cache-Control"] = noCache
 	x.WriteHeader(http.StatusNotFound)
