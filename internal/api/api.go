@@ -23,7 +23,7 @@
 // Where to read next: routes.go has the table of routes, and exchange.go has the handling common to all requests. read.go
 // and write.go implement the operations on keys, list.go lists them, and wait.go and watch.go wait for them to change.
 // lock.go and propfind.go serve Terraform and rclone, and versions.go and restore.go serve earlier values.
-// origin.go, host.go and sandbox.go keep browsers safe. policy.go changes tokens and rules, and revocation.go ends the
+// origin.go, host.go, sandbox.go and site.go keep browsers safe. policy.go changes tokens and rules, and revocation.go ends the
 // requests that they no longer allow.
 // Package httpconn handles the connections.
 package api
@@ -107,6 +107,7 @@ type Config struct {
 	ClientCertificates bool     // TLS asks clients for a certificate, so a browser may be logged in without a token
 	AllowOrigins       []string // the foreign origins whose pages may use the API; see security.ParseOrigins
 	AllowHosts         []string // further names under which a browser may reach a node on loopback; see checkHost
+	SiteHost           string   // the name under which only public keys are served, without a sandbox; see site.go
 
 	// Traceparent appends the request's W3C traceparent to b, if the request has a trace. The server puts the
 	// traceparent into the response headers. Error bodies get only the trace id.

@@ -28,7 +28,8 @@ const (
 // readKeyOrFolder is readKey. It also allows a browser at the path of a public folder, with or without the slash.
 func readKeyOrFolder(x *exchange) error {
 	folder := folderOf(x.key)
-	x.browses = opensPage(x.request) && len(folder) <= key.Max && x.isPublic(folder) && !strings.HasPrefix(x.request.Header.Get("Accept"), javaAccept)
+	wantsPage := x.isOnSite || opensPage(x.request) && !strings.HasPrefix(x.request.Header.Get("Accept"), javaAccept)
+	x.browses = wantsPage && len(folder) <= key.Max && x.isPublic(folder)
 	if !x.browses {
 		return readKey(x)
 	}
@@ -39,7 +40,7 @@ func readKeyOrFolder(x *exchange) error {
 // browse answers a browser at the path of a public folder.
 func (x *exchange) browse() error {
 	x.Header().Add("Vary", "Accept")
-	if readKey(x) != nil { // the key is private, so the answer must not depend on whether it exists
+	if readKey(x) != nil || x.isOnSite && !x.isPublic(string(x.key)) { // the key is private, so the answer must not depend on whether it exists
 		return x.redirectToFolder()
 	}
 	if found, err := x.readIfPresent(x.server.config.OnServed); found || err != nil {

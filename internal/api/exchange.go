@@ -49,6 +49,7 @@ type exchange struct {
 	written      register.Stamp            // the version that the request has stored
 	isAnonymous  bool                      // the client has no valid token, and reads a public prefix
 	browses      bool                      // the client is a browser at the path of a public folder; set by the grant
+	isOnSite     bool                      // the request names Config.SiteHost
 	began        time.Time
 	body         body  // the request's body
 	status       int   // 0 until the response has started
@@ -59,7 +60,7 @@ type exchange struct {
 // answer answers a request by its row of the table of routes. It handles the steps common to all requests: events,
 // tracing, authorization, admission and errors.
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, row *route, k key.Key, params httprouter.Params) {
-	x := &exchange{ResponseWriter: w, server: s, request: r, route: row, key: k, params: params, began: time.Now()}
+	x := &exchange{ResponseWriter: w, server: s, request: r, route: row, key: k, params: params, isOnSite: s.isSiteHost(r), began: time.Now()}
 	s.conns.Open(&x.conn, w, r, x)
 	x.ctx = s.config.Events.started(r.Context(), r, row.label)
 	defer x.finish()
@@ -76,6 +77,9 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, row *route, k ke
 		if err = admit(x.ctx); err == nil {
 			err = x.refuseWhileRestoring()
 		}
+	}
+	if err == nil && x.isOnSite {
+		err = x.checkSite()
 	}
 	if x.grantedAt = s.revocations.changes.Load(); err == nil {
 		err = row.grant(x)

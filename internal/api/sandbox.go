@@ -14,13 +14,18 @@ import (
 
 // Header values that all responses share. Nothing may change them.
 var (
-	sandboxPolicy = []string{"sandbox"}                 // no scripts, no forms, and an origin of its own
-	publicPolicy  = []string{"sandbox allow-downloads"} // or the links of a public folder's index.html would do nothing
+	sandboxPolicy = []string{"sandbox"} // no scripts, no forms, and an origin of its own
 	sameOrigin    = []string{"same-origin"}
+	// A public page's links must work. A stored page in a new tab gets a sandbox of its own.
+	// allow-same-origin would load its fonts. But a password manager would then fill the web UI's token into the page's
+	// fields, where a style sheet can probe it.
+	publicPolicy = []string{"sandbox allow-downloads allow-popups allow-popups-to-escape-sandbox allow-top-navigation-by-user-activation"}
 )
 
 // scriptDestinations are the values of Sec-Fetch-Dest with which a browser runs the response.
 var scriptDestinations = []string{"script", "worker", "sharedworker", "serviceworker", "audioworklet", "paintworklet", "xslt"}
+
+var pageTypes = []string{"text/html", "application/xhtml+xml"}
 
 const subtypeCharacters = "abcdefghijklmnopqrstuvwxyz0123456789.+-_"
 
@@ -46,7 +51,8 @@ func (x *exchange) confineValue(record *register.Record) error {
 		return nil
 	}
 	h := x.request.Header
-	if len(h["Service-Worker"]) > 0 || slices.Contains(scriptDestinations, h.Get("Sec-Fetch-Dest")) && !x.server.allowsOrigin(x.request) {
+	mayRun := x.server.allowsOrigin(x.request) || x.isOnSite && h.Get("Sec-Fetch-Site") == "same-origin"
+	if len(h["Service-Worker"]) > 0 || slices.Contains(scriptDestinations, h.Get("Sec-Fetch-Dest")) && !mayRun {
 		return refuse(errcode.Forbidden, "this node needs a login, so it serves no stored value as a script or a worker; nothing was done")
 	}
 	mediaType := record.MediaType()
@@ -54,7 +60,7 @@ func (x *exchange) confineValue(record *register.Record) error {
 		mediaType = guessContentType(x.key)
 	}
 	x.confine(mediaType)
-	if h := x.Header(); h["Content-Security-Policy"] != nil && baseMediaType(mediaType) == "text/html" && x.isPublic(string(x.key)) {
+	if h := x.Header(); h["Content-Security-Policy"] != nil && slices.Contains(pageTypes, baseMediaType(mediaType)) && x.isPublic(string(x.key)) {
 		h["Content-Security-Policy"] = publicPolicy
 	}
 	return nil
@@ -74,7 +80,7 @@ func (x *exchange) confine(mediaType string) {
 	}
 	// Browsers show PDFs and media in viewers of their own, which a sandbox breaks. Any type with +xml may be a document.
 	hasViewer := kind == "application" && subtype == "pdf" || (kind == "audio" || kind == "video") && !strings.Contains(subtype, "+")
-	if !hasViewer {
+	if !hasViewer && !x.isOnSite {
 		h["Content-Security-Policy"] = sandboxPolicy
 	}
 	// A sandboxed page is foreign to its own pictures and styles, so those stay open to embedding. All else is closed.

@@ -36,6 +36,7 @@ type Config struct {
 	OpenMetrics   bool
 	AllowOrigins  []string
 	AllowHosts    []string
+	SiteHost      string
 	MaxValueSize  int64 // bytes
 	CacheSize     int64 // bytes; 0 means that it follows the memory
 	Rules         rules.Table
@@ -196,6 +197,9 @@ func (c Config) check() error {
 	}
 	if err := c.Rules.Check(); err != nil {
 		return c.Setting("quota").WrapError(err)
+	}
+	if c.SiteHost != "" && slices.Contains([]string{strings.ToLower(c.Host), "localhost", "127.0.0.1", "::1"}, strings.TrimSuffix(strings.ToLower(c.SiteHost), ".")) {
+		return c.Setting("site-host").WrapError(errors.New("commands reach the node under this name: choose one that only serves pages, such as docs.example.com or docs.localhost"))
 	}
 	return cmp.Or(c.checkSecret(), c.checkAdd())
 }

@@ -152,6 +152,11 @@ func FlagGroups() []FlagGroup {
 				"a further name of this node: for the certificate that it signs itself, and for browsers on loopback without tokens; may be repeated",
 				fieldSetter(optional(parseHosts), func(c *Config) *[]string { return &c.AllowHosts }),
 			},
+			{
+				"site-host", "NAME", "", "none",
+				"under this further name, such as docs.example.com, the node serves only public keys, and their pages may use fonts and scripts",
+				fieldSetter(optional(ParseHost), func(c *Config) *string { return &c.SiteHost }),
+			},
 		}},
 		{"Store", []Flag{
 			{

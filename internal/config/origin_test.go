@@ -21,3 +21,11 @@ func TestAllowOriginTakesSeveralOriginsFromEachSource(t *testing.T) {
 		t.Errorf("a wildcard: %v", err)
 	}
 }
+
+func TestSiteHostIsNoNameThatCommandsNeed(t *testing.T) {
+	for name, ok := range map[string]bool{"docs.test": true, "H1.": false, "localhost": false, "https://docs.test": false} {
+		if _, err := parse(splitArgs("-host h1 -site-host "+name), nil, fakeFiles{}.read); (err == nil) != ok {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -35,7 +35,7 @@ func nodeConfig(c config.Config, version string) node.Config {
 		DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop,
 		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, CacheSize: cmp.Or(c.CacheSize, cacheSizeFor(memoryLimit())),
 		ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate, Rules: c.Rules,
-		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, AllowHosts: c.AllowHosts, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
+		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, AllowHosts: c.AllowHosts, SiteHost: c.SiteHost, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
 		RequireTokens: RequiresTokens(c), IsLoopback: bindsLoopback(c), Version: version,
 	}
 }

@@ -53,7 +53,7 @@ func LostDiskError(c config.Config) error {
 
 // signerOf returns the signer of a node whose name is known.
 func signerOf(c config.Config, getenv func(string) string) security.Signer {
-	hosts := slices.DeleteFunc(slices.Concat([]string{c.Host, c.Self().Host}, c.AllowHosts), func(host string) bool { return host == "" })
+	hosts := slices.DeleteFunc(slices.Concat([]string{c.Host, c.Self().Host, c.SiteHost}, c.AllowHosts), func(host string) bool { return host == "" })
 	lifetime, _ := time.ParseDuration(getenv(lifetimeVariable))
 	return security.Signer{Folder: c.Certificates, Holder: security.Holder{Name: c.Name, Hosts: NodeHosts(c.Name, slices.Compact(hosts)...)}, Lifetime: lifetime}
 }

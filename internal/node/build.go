@@ -90,7 +90,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Admit: n.admit, Top: n.top, TokenUses: n.tokenUses, BugReport: n.bugReport,
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
-		AllowHosts: append([]string{n.config.Host}, n.config.AllowHosts...),
+		AllowHosts: append([]string{n.config.Host, n.config.SiteHost}, n.config.AllowHosts...), SiteHost: n.config.SiteHost,
 	})
 }
 

@@ -91,6 +91,7 @@ type Config struct {
 	OpenMetrics    bool          // /metrics needs no token
 	AllowOrigins   []string      // the foreign origins whose pages may use the API
 	AllowHosts     []string      // see api.Config.AllowHosts
+	SiteHost       string        // see api.Config.SiteHost
 
 	MaxValueSize int64         // bytes
 	CacheSize    int64         // bytes

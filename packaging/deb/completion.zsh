@@ -71,6 +71,7 @@ flags=(
 	'(-open-metrics --open-metrics)'{-,--}open-metrics'=-[/metrics needs no token (default\: false)]::VALUE:(true false)'
 	'(-allow-origin --allow-origin)'{-,--}allow-origin'=[web pages of this origin, such as https\://app.example.com, may use the API; for several origins, repeat the flag or separate them with spaces (default\: none)]:ORIGIN: '
 	'(-allow-host --allow-host)'{-,--}allow-host'=[a further name of this node\: for the certificate that it signs itself, and for browsers on loopback without tokens; may be repeated (default\: only localhost, -host and IP addresses)]:NAME: '
+	'(-site-host --site-host)'{-,--}site-host'=[under this further name, such as docs.example.com, the node serves only public keys, and their pages may use fonts and scripts (default\: none)]:NAME: '
 	'(-max-value-size --max-value-size)'{-,--}max-value-size'=[maximum size of a value, up to 1GiB; larger request bodies get 413 (default\: 64MiB)]:SIZE: '
 	'(-cache-size --cache-size)'{-,--}cache-size'=[memory for caching values of up to 64KiB; the process needs up to three times this, beside its other memory (default\: an eighth of the memory, at most 256MiB)]:SIZE: '
 	'(-partitions --partitions)'{-,--}partitions'=[partitions of the hash space, a power of two; fixed when the cluster is created (default\: 1024)]:N: '

@@ -58,6 +58,9 @@ dataPath: /var/lib/estorajed
 # a further name of this node: for the certificate that it signs itself, and for browsers on loopback without tokens; may be repeated (default: only localhost, -host and IP addresses)
 #allow-host: ""
 
+# under this further name, such as docs.example.com, the node serves only public keys, and their pages may use fonts and scripts (default: none)
+#site-host: ""
+
 ## Store
 
 # maximum size of a value, up to 1GiB; larger request bodies get 413 (default: 64MiB)
