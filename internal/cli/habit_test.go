@@ -13,7 +13,7 @@ import (
 	"testing/fstest"
 )
 
-// runHabit runs a line with empty input on a few keys. changed lists the keys that it has written or deleted.
+// runHabit runs a line on a few keys. A text after < is its input. changed lists the keys that it has written or deleted.
 func runHabit(t *testing.T, line string) (code int, stderr, changed string) {
 	var mu sync.Mutex
 	var changes []string
@@ -45,8 +45,9 @@ func runHabit(t *testing.T, line string) (code int, stderr, changed string) {
 			w.WriteHeader(http.StatusNotFound)
 		}
 	}))
+	line, input, _ := strings.Cut(line, "<")
 	var errs strings.Builder
-	code = Run(t.Context(), Build{}, strings.Fields(line), []string{fmt.Sprint("ESTORAJED_URL=http://127.0.0.1:", port)}, strings.NewReader(""), io.Discard, &errs)
+	code = Run(t.Context(), Build{}, strings.Fields(line), []string{fmt.Sprint("ESTORAJED_URL=http://127.0.0.1:", port)}, strings.NewReader(input), io.Discard, &errs)
 	mu.Lock()
 	defer mu.Unlock()
 	return code, errs.String(), strings.Join(changes, " ")
@@ -84,6 +85,10 @@ func TestHabitsDoNoSilentHarm(t *testing.T) {
 		{"get logs/a.sql .", 2, "", "", "get logs/a.sql a.sql"},
 		{"get out logs/a.sql", 1, "", "", "get logs/a.sql out"},
 		{"get logs out", 4, "", "", "export -prefix logs/ -to out"},
+		{"cp a.sql logs/b.sql", 0, "logs/b.sql", "differs", "put logs/b.sql a.sql"},
+		{"put a.sql <more", 0, "a.sql", "no file is read", "put a.sql a.sql"},
+		{"put dir a.sql", 0, "dir", "not a folder", "put -into dir/ a.sql"},
+		{"put a.sql /bin/sh", 0, "a.sql", "is not read", ""},
 		{"cp k ./out", 0, "./out", "created", "get k ./out"},
 		{"cp k -", 0, "-", "", "get k -"},
 		{"cp k old/ -overwrite", 0, "old/", "replaced", "cp k old/k -overwrite"},
@@ -100,11 +105,11 @@ func TestHabitsDoNoSilentHarm(t *testing.T) {
 		{"put a.sql a.sql", 0, "a.sql", "", ""},
 		{"put a.sql ./b.sql", 0, "a.sql", "", ""},
 		{"put user:42 a.sql", 0, "user:42", "", ""},
+		{"put a.sql <new", 0, "a.sql", "", ""},
 		{"put marker", 0, "marker", "", ""},
 		{"cp k k3", 0, "k3", "", ""},
 		{"put k -", 0, "k", "", ""},
 		{"get logs/a.sql a.sql", 0, "", "", ""},
-		{"cp a.sql logs/b.sql", 0, "logs/b.sql", "", ""},
 		{"rm -f a.sql gone", 0, "a.sql", "", ""},
 		{"ls gone/", 0, "", "", ""},
 

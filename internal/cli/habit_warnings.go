@@ -84,7 +84,7 @@ func (j *job) doubtPut(ctx context.Context, g guess, k, file string) doubt {
 
 // doubtInput judges a put without FILE, whose input has this size. stray says that the input is not meant for put.
 func (j *job) doubtInput(ctx context.Context, g guess, k string, size int64, stray bool) doubt {
-	if (size == 0 || stray) && localFiles(k) != nil {
+	if (size == 0 || stray) && localFiles(k) != nil || isFileOfOtherSize(k, size) {
 		return takenAsItIs(k, "the value comes from standard input, and no file is read", g.upload([]string{k}, keyForFile(k)))
 	}
 	if size == 0 && doubtKey(k) == "" {
@@ -112,7 +112,7 @@ func isStray(input io.Reader) bool {
 	return false
 }
 
-func (j *job) doubtCopy(ctx context.Context, g guess, from, to string) doubt {
+func (j *job) doubtCopy(ctx context.Context, g guess, from, to string, size int64) doubt {
 	switch why, meant := j.doubtTarget(ctx, to, from); {
 	case why != "" && isLocalFile(from) && !localPart.MatchString(to) && to != "-":
 		return takenAsItIs(to, why+"; the source is the key "+showKey(from)+", and to store that file, write "+g.upload([]string{from}, meant), g.copy([]string{from}, meant))
@@ -126,6 +126,8 @@ func (j *job) doubtCopy(ctx context.Context, g guess, from, to string) doubt {
 		return takenAsItIs(to, notAFolder, g.download([]string{from}, to))
 	case looksExpanded([]string{from, to}):
 		return doubt{"cp copies keys, and not the local files of these names", g.upload([]string{from, to}, "FOLDER/")}
+	case isFileOfOtherSize(from, size):
+		return takenAsItIs(from, "it is the key to copy, and the file of that name differs from it", g.upload([]string{from}, to))
 	}
 	return doubt{}
 }
@@ -139,7 +141,7 @@ func (j *job) doubtTarget(ctx context.Context, k, source string) (why, meant str
 	case doubtKey(k) != "":
 		return doubtKey(k), k
 	case source == "-" || path.Base(k) == name || path.Ext(k) != "" && path.Ext(k) == path.Ext(name): // spare most writes the list
-	case j.isFolder(ctx, k):
+	case isLocalFolder(k) && isLocalFile(source), j.isFolder(ctx, k):
 		return notAFolder, k + "/"
 	}
 	return "", k

@@ -101,7 +101,13 @@ func localFiles(word string) []string {
 
 // areTwoFiles reports whether KEY and FILE both name local files. Who writes only the second as ./FILE knows which is which.
 func areTwoFiles(k, file string) bool {
-	return isLocalFile(k) && isLocalFile(file) && path.Clean(k) != path.Clean(file) && localPart.MatchString(k) == localPart.MatchString(file)
+	return isLocalFile(k) && isLocalFile(file) && path.Clean(k) != path.Clean(file) && (localPart.MatchString(k) || !strings.HasPrefix(file, "./"))
+}
+
+// isFileOfOtherSize reports whether a word names a local file that a value of this size cannot come from.
+func isFileOfOtherSize(word string, size int64) bool {
+	info, err := os.Stat(word)
+	return err == nil && info.Mode().IsRegular() && info.Size() != size
 }
 
 // looksExpanded reports whether several words are just what the shell makes of * or of a pattern like logs/*.sql.

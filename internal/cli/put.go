@@ -91,7 +91,7 @@ func cp(ctx context.Context, in *invocation) error {
 	}
 	return runKeyJob(ctx, in, jobSilence, func(j *job) error {
 		g := guess{invocation: in}
-		warn := j.watchWrite(ctx, to, func(int64) doubt { return j.doubtCopy(ctx, g, from, to) })
+		warn := j.watchWrite(ctx, to, func(size int64) doubt { return j.doubtCopy(ctx, g, from, to, size) })
 		result, failed, err := j.Copy(ctx, from, to, w)
 		defer warn(result, err)
 		if err == nil {
