@@ -71,8 +71,11 @@ func (r *replacement) fill(source io.Reader) error {
 
 // commit makes the new contents durable under the file's name, with the rights that the file has now.
 func (r *replacement) commit() error {
-	if err := atomicfile.CopyRights(r.file, r.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	switch err := atomicfile.CopyRights(r.file, r.path); {
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, errors.ErrUnsupported), errors.Is(err, syscall.EINVAL): // the last: an owner outside a user namespace
 		return r.overwrite()
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return r.named(err)
 	}
 	if err := cmp.Or(r.file.Sync(), r.file.Close()); err != nil {
 		return r.named(err)

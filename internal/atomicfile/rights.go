@@ -43,11 +43,11 @@ func copyOwner(f *os.File, old *unix.Stat_t) error {
 	return f.Chown(int(old.Uid), int(old.Gid))
 }
 
-// copyLabels copies the extended attributes, except for ACLs and the kernel's checksums of the old contents.
+// copyLabels copies the extended attributes, except for ACLs and those that the kernel ties to the old contents.
 func copyLabels(f *os.File, path string) error {
 	names, err := attributeNames(path)
 	for _, name := range names {
-		if !slices.Contains([]string{posixACL, nfsACL, "security.ima", "security.evm"}, name) {
+		if !slices.Contains([]string{posixACL, nfsACL, "security.ima", "security.evm", "security.capability"}, name) {
 			err = cmp.Or(err, copyAttribute(f, path, name))
 		}
 	}
