@@ -38,7 +38,7 @@ func (x *exchange) correctCharset(firstChunk []byte) {
 func contradictsUTF8(mediaType string, text []byte) bool {
 	if declaration := charsetDeclarations[mediaType]; declaration != nil {
 		if m := declaration.FindSubmatch(text[:min(len(text), declarationBytes)]); m != nil && !bytes.EqualFold(m[1], []byte("utf-8")) {
-			return true
+			return !utf8.Valid(text) || utf8.RuneCount(text) == len(text) // valid UTF-8 beyond ASCII is no accident
 		}
 	}
 	if utf8.Valid(text) {

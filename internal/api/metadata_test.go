@@ -87,6 +87,7 @@ func TestGuessedCharsetYieldsToTheValue(t *testing.T) {
 	c.Tokens = nil
 	s := newTestServer(t, c)
 	for _, tc := range []struct{ path, header, stored, value, want string }{
+		{path: "/old.html", value: `<!-- <meta charset=latin1> -->café`, want: "text/html; charset=utf-8"},
 		{path: "/a.html", value: `<META http-equiv="Content-Type" content="text/html; charset=ISO-8859-1">`, want: "text/html"},
 		{path: "/a.html", value: `<meta charset='iso-2022-jp'>`, want: "text/html"},
 		{path: "/a.html", value: `<meta charset="UTF-8">`, want: "text/html; charset=utf-8"},
