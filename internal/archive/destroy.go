@@ -18,10 +18,11 @@ func (j *Job) Destroy(ctx context.Context, onlyMarkers bool, confirm func(versio
 	plan := newSorter(func(v *apitypes.Version) string { return v.Key })
 	defer plan.close()
 	var bytes int64
+	var last apitypes.Version
 	notes, err := j.Pool.Versions(ctx, j.Prefix, func(v apitypes.Version) error {
 		if j.noteMatch(v.Key); v.Destroyed == onlyMarkers {
 			j.Progress.Total.Add(1)
-			bytes += v.Size
+			bytes, last = bytes+v.Size, v
 		}
 		return plan.add(apitypes.Version{Key: v.Key, ETag: v.ETag, Size: v.Size, Destroyed: v.Destroyed})
 	})
@@ -32,7 +33,7 @@ func (j *Job) Destroy(ctx context.Context, onlyMarkers bool, confirm func(versio
 		return err
 	}
 	deletes := newCrew(ctx)
-	return deletes.wait(plan.sorted().each(func(v *apitypes.Version) error {
+	err = deletes.wait(plan.sorted().each(func(v *apitypes.Version) error {
 		return deletes.start(v.Key+v.ETag, func(ctx context.Context) error {
 			err := j.destroy(ctx, v.Key, client.Destruction{ETag: v.ETag, OnlyMarker: onlyMarkers}) // a version that is kept may have a marker, too
 			switch status := client.StatusOf(err); {
@@ -47,6 +48,13 @@ func (j *Job) Destroy(ctx context.Context, onlyMarkers bool, confirm func(versio
 			return nil
 		})
 	}))
+	if err == nil && last.Destroyed {
+		after, _ := j.Pool.Versions(ctx, last.Key, func(apitypes.Version) error { return nil })
+		if !after.Since.IsZero() && isAfter(last.Replaced, after.Since.Add(DateTolerance)) {
+			j.note("warning: this node runs release 0.5, and has not noted the removal: a restore to an earlier time may succeed with keys missing")
+		}
+	}
+	return err
 }
 
 // DestroyVersion removes one version for good, even if that is the key's present value.

@@ -29,6 +29,7 @@ const (
 	ViewFile         = "cluster" // holds a cluster.View
 	PeerProgressFile = "heard"   // holds each other node's last known peer.Progress; optional
 	KeepHistoryFile  = "kept"    // holds retention.Periods; optional
+	KeepStartFile    = "started" // holds the latest start of a release after 0.5, which 0.5 leaves alone; optional
 	TokenUsesFile    = "used"    // holds each token's last use; optional
 	PolicyFile       = "policy"  // holds a policy.Record; see Identity.HasPolicy
 )

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,11 +17,10 @@ import (
 
 // The topics on which nodes ask each other. Their answers are compressed JSON. The overview has no topic, and plain JSON.
 const (
-	topicUsage       = "usage"
-	topicTokenUses   = "token uses"
-	topicBugReport   = "bug report"
-	topicHistory     = "keep history"
-	topicHistoryNews = "keep history news" // the same, and the caller's has changed
+	topicUsage     = "usage"
+	topicTokenUses = "token uses"
+	topicBugReport = "bug report"
+	topicHistory   = "keep history"
 
 	answerMax = 16 << 20 // bytes, once they are unpacked
 )
@@ -37,11 +37,12 @@ func (n *Node) describe(topic string) ([]byte, error) {
 		answer = n.knownUses()
 	case topicBugReport:
 		answer = n.ownBugReport()
-	case topicHistory, topicHistoryNews:
-		n.history.isStale.CompareAndSwap(false, topic == topicHistoryNews)
-		answer = n.history.Load()
 	default:
-		return nil, errors.ErrUnsupported
+		news, isHistory := strings.CutPrefix(topic, topicHistory)
+		if !isHistory {
+			return nil, errors.ErrUnsupported
+		}
+		answer = n.answerHistory(news)
 	}
 	var packed bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed) // the level is valid

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
@@ -20,16 +21,17 @@ import (
 	"github.com/estorajed/estorajed/internal/store/hang"
 )
 
-// historyMaxAge bounds how long a node lacks a gap whose announcement it has missed.
-const historyMaxAge = time.Minute
+const (
+	historyMaxAge = time.Minute // bounds how long a node lacks a gap whose news it has missed
+	newsBytesMax  = 1 << 20     // a request has no room for more, so the peers must fetch such a history
+)
 
 // keepHistory is this node's copy of the history of -keep.
 type keepHistory struct {
 	atomic.Pointer[retention.History]
 	opened    time.Time
 	lastWrite atomic.Int64 // when the latest write ended, as a time.Duration since opened; 0 before the first
-	hasNews   atomic.Bool  // the peers should fetch it
-	isStale   atomic.Bool  // a peer has news
+	hasNews   atomic.Bool  // it is yet to be sent to the peers
 	hasBegun  atomic.Bool  // the node serves, so its rules count
 	updating  sync.Mutex
 
@@ -60,19 +62,24 @@ func (n *Node) loadHistory(stored *cluster.View) error {
 	if err != nil {
 		return err
 	}
-	h := periods.History()
+	h, start := periods.History(), uint64(0)
+	if _, err := datadir.Load(n.config.Directory, datadir.KeepStartFile, &start); err != nil {
+		h.Unknown = true
+	}
 	switch served, registered := n.identity.Served.Start, n.ownMember(stored); {
 	case !found && served == 0:
 		h = retention.History{New: true}
-	case served <= h.Start: // this release has served last
-	case h.Start != 0 && served > h.Start+1: // only a policy proves that several starts were not of such a release
+	case served <= start: // this release has served last
+	case start != 0 && served > start+1: // only a policy proves that several starts were not of such a release
 		h.Unknown = h.Unknown || !n.policy.Held() || n.policy.Serial() != h.Policy
 	case !n.policy.Held():
 		h.Unknown = h.Unknown || registered.Start < served || registered.Level < release.Markers
 	}
-	h.Start, n.history.opened = n.identity.Start, time.Now()
+	n.history.opened = time.Now()
 	n.history.Store(&h)
-	n.saveHistory()
+	if n.saveHistory() {
+		_ = n.config.Directory.Save(datadir.KeepStartFile, n.identity.Start) // without it, a later start only trusts less
+	}
 	return nil
 }
 
@@ -89,21 +96,25 @@ func (n *Node) ownMember(view *cluster.View) cluster.Member {
 
 // beginHistory notes the rules that the node starts with. By now it knows the cluster's time and policy.
 func (n *Node) beginHistory() {
-	n.history.update(func(h *retention.History) {
+	isNew := n.history.update(func(h *retention.History) {
 		if h.New && h.Rules == nil { // a founder's first rules have always held
 			h.Rules, h.New = retention.RulesOf(n.rules.Load()), n.ownMember(n.view.Load()).Joined
 		}
 	})
-	n.history.hasBegun.Store(true)
-	n.noteRules()
 	n.mergeHistories(nil)
-	n.history.hasNews.Store(true)
+	n.history.hasBegun.Store(true)
+	if n.noteRules(); isNew {
+		n.announceRules()
+	}
 	n.saveHistory()
 }
 
 // noteRules must be called after each change of the rules.
 func (n *Node) noteRules() {
-	if n.history.hasBegun.Load() && n.history.update(func(h *retention.History) {
+	if !n.history.hasBegun.Load() {
+		return
+	}
+	changed := n.history.update(func(h *retention.History) {
 		now, lastWrite := n.now(), time.Time{}
 		if wrote := n.history.lastWrite.Load(); !n.policy.Held() { // no peer can tell when this node's own rules have changed
 			lastWrite = now
@@ -111,8 +122,16 @@ func (n *Node) noteRules() {
 			lastWrite = now.Add(time.Duration(wrote) - time.Since(n.history.opened))
 		}
 		h.Change(retention.RulesOf(n.rules.Load()), lastWrite, now)
-	}) {
-		n.history.hasNews.Store(true)
+	})
+	if changed {
+		n.announceRules()
+	}
+}
+
+// announceRules waits for the peers if the rules are this node's own. It might take a delete under them, and die.
+func (n *Node) announceRules() {
+	if n.history.hasNews.Store(true); !n.policy.Held() {
+		n.exchangeHistory(historyMaxAge)
 	}
 }
 
@@ -144,8 +163,8 @@ func (n *Node) runHistory(ctx context.Context) error {
 	return nil
 }
 
-// exchangeHistory fetches the peers' histories, and announces its own news. It does nothing if it has done so within
-// maxAge, and neither a history nor a member is known to have changed.
+// exchangeHistory fetches the peers' histories, and sends its own if that has news. Otherwise it does nothing if it has
+// done so within maxAge, and no member has changed.
 func (n *Node) exchangeHistory(maxAge time.Duration) {
 	k, topic := &n.history, topicHistory
 	k.exchanging.Lock()
@@ -153,10 +172,12 @@ func (n *Node) exchangeHistory(maxAge time.Duration) {
 	if h := k.Load(); h.New || h.Assumed != nil {
 		maxAge = sharedMaxAge // it still waits for an answer
 	}
-	members, isStale := n.view.Load().Members, k.isStale.Swap(false)
+	members := n.view.Load().Members
 	if k.hasNews.Swap(false) {
-		topic = topicHistoryNews
-	} else if !isStale && time.Since(k.exchanged) < maxAge && slices.Equal(members, k.members) {
+		if news, err := json.Marshal(historyNews{n.identity.Node, *k.Load()}); err == nil && len(news) <= newsBytesMax {
+			topic += string(news)
+		}
+	} else if time.Since(k.exchanged) < maxAge && slices.Equal(members, k.members) {
 		return
 	}
 	answers := map[ring.NodeID]retention.History{}
@@ -171,6 +192,19 @@ func (n *Node) exchangeHistory(maxAge time.Duration) {
 	maps.Copy(answers, exact)
 	n.mergeHistories(answers)
 	k.exchanged, k.members = time.Now(), members
+}
+
+// historyNews may follow topicHistory, as JSON.
+type historyNews struct {
+	From    ring.NodeID       `json:"from"`
+	History retention.History `json:"history"`
+}
+
+func (n *Node) answerHistory(text string) *retention.History {
+	if news := (historyNews{}); json.Unmarshal([]byte(text), &news) == nil {
+		n.history.update(func(h *retention.History) { h.Hear(news.From, news.History) })
+	}
+	return n.history.Load()
 }
 
 func (n *Node) mergeHistories(answers map[ring.NodeID]retention.History) {

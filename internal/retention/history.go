@@ -22,15 +22,13 @@ type History struct {
 	// Assumed are the gaps that other nodes may have caused before this one learned of a change. They are dropped if a
 	// peer has noted that change, so that a node that was away does not date it late.
 	Assumed Gaps `json:"assumed,omitempty"`
-	// Peers has the other members' rules, while each node has its own.
-	Peers map[ring.NodeID]Rules `json:"peers,omitempty"`
+	// Peers has the other members' rules. It is nil if the cluster holds a policy.
+	Peers map[ring.NodeID]Rules `json:"peers"`
 	// New says that the node has yet to learn what came before it.
 	New bool `json:"new,omitempty"`
 	// Unknown says that a release before 0.5 has served, which notes neither its rules nor its destroys.
-	Unknown bool `json:"unknown,omitempty"`
-	// The node's count of starts, and the serial of its policy. They are 0 if the history comes from release 0.5.
-	Start  uint64 `json:"start"`
-	Policy uint64 `json:"policy"`
+	Unknown bool   `json:"unknown,omitempty"`
+	Policy  uint64 `json:"policy"` // the serial of the node's policy at the latest merge
 }
 
 // Since returns the time after which each replaced value of a key is still kept. With isPrefix, it does so for all keys
@@ -66,7 +64,8 @@ func (h *History) Change(next Rules, lastWrite, now time.Time) {
 // keysMax is how many keys can have a gap of their own. The gap of a further key covers all keys of its rule.
 const keysMax = 100
 
-// Lose notes that a value has left neither a version nor a marker.
+// Lose notes that a value has left neither a version nor a marker. The gap lasts until now, so that it covers the
+// further values of the same destroy.
 func (h *History) Lose(k string, replaced, now time.Time) {
 	lasting := History{Rules: h.Rules, Gaps: h.Gaps}
 	if since, _ := lasting.Since(k, false, now); since.After(replaced) {
@@ -81,6 +80,15 @@ func (h *History) Lose(k string, replaced, now time.Time) {
 	}
 	lost[k] = gap{0: now.UnixMilli()}
 	h.Gaps = h.Gaps.union(lost)
+}
+
+// Hear takes over the news of one peer. Unlike Merge, it draws no conclusion: the news may be old.
+func (h *History) Hear(from ring.NodeID, other History) {
+	if h.Gaps = h.Gaps.union(other.Gaps); other.Peers != nil { // it has its own rules
+		peers := map[ring.NodeID]Rules{}
+		maps.Copy(peers, h.Peers)
+		peers[from], h.Peers = other.Rules, peers
+	}
 }
 
 // A Cluster is what a node has heard of the other members.

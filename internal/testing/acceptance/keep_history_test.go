@@ -71,6 +71,18 @@ func TestNodeThatWasDownLearnsTheHistoryOfKeep(t *testing.T) {
 	m.run(nil, 0, "restored 1 key", "restore", "-prefix=p/a/", "-at", kept, "-yes")
 }
 
+func TestRestoreKnowsOfANodeThatDiedWithoutTheRule(t *testing.T) {
+	t.Parallel()
+	c := startTestCluster(t, 3, "-partitions=16", "-keep=p/=1h")
+	last := c.node(2)
+	last.stop()
+	last.Flags = append(last.Flags, "-keep=p/a/=none")
+	last.start()
+	lost := teamAt(t, last, "").putAndDelete("/p/a/k")
+	last.Kill()
+	teamAt(t, c.Nodes[0], "").wantIncomplete("p/", lost)
+}
+
 func TestRestoreKeepsAPermanentKeyPermanent(t *testing.T) {
 	t.Parallel()
 	m := testRestoreOfPermanentKey(t, binary)

@@ -3,7 +3,10 @@
 package acceptance
 
 import (
+	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/cluster"
@@ -48,13 +51,19 @@ func TestUpgradeTakesOverTheHistoryOfKeep(t *testing.T) {
 			restart(before)
 			lost = m.putAndDelete("/p/lost")
 			for _, next := range wayBack {
-				restart(next, rule)
+				restart(next, rule, fmt.Sprintf("-keep=other/=%dh", len(wayBack))) // a change makes 0.5 rewrite the file
 			}
 			m.wantIncomplete("p/lost", lost)
 		}
 
 		restart(released, rule, "-keep=q/=1h") // the file is now that release's own
+		m.putAndDelete("/q/k")
+		m.run(nil, 0, "destroyed 1", "destroy", "-prefix=q/", "-yes")
+		m.run(nil, 0, "has not noted", "destroy", "-all", "-markers", "-yes")
 		restart(before)
+		if err := os.Remove(filepath.Join(n.DataPath, datadir.KeepStartFile)); err != nil { // as before the first upgrade
+			t.Fatal(err)
+		}
 		lost = m.putAndDelete("/p/lost")
 		m.send(http.StatusCreated, "PUT", "/pinned/k?ttl=never", "good")
 		m.send(http.StatusNoContent, "DELETE", "/pinned/k", "")
