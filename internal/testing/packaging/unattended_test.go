@@ -136,14 +136,24 @@ func (u *unattended) during(step func(n int) error, work func()) {
 	u.t.Helper()
 	ctx, stop := context.WithCancel(u.t.Context())
 	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer stop()
+	var failed time.Time
+	defer func() {
+		stop()
+		if wg.Wait(); failed.IsZero() {
+			return
+		}
+		for _, m := range append([]*machine{u.h9}, u.machines...) {
+			out, _ := m.tryRun("journalctl", "-o", "short-precise", "-u", "estorajed*", "-u", "caddy", fmt.Sprint("--since=@", failed.Unix()-10), fmt.Sprint("--until=@", failed.Unix()+3))
+			u.t.Logf("the journal of %s at that time:\n%s", m.name(), out)
+		}
+	}()
 	wg.Go(func() {
 		n := 0
 		for range sleep.Every(ctx, 20*time.Millisecond) {
 			n++
 			if err := step(n); err != nil {
-				u.t.Errorf("at %s: %v", time.Now().Format(time.TimeOnly), err)
+				failed = time.Now()
+				u.t.Errorf("at %s: %v", failed.Format(time.StampMilli), err)
 				return
 			}
 		}
