@@ -68,7 +68,7 @@ func TestProbesAreAnsweredAtTheLimitOfConnections(t *testing.T) {
 func TestSlowHeaderGets408(t *testing.T) {
 	t.Parallel()
 	c := testConfig(&memKeys{}, nil)
-	c.Limits.HeaderTimeout = 500 * time.Millisecond
+	c.Limits.HeaderTimeout, c.Limits.IdleTimeout = 500*time.Millisecond, 2*time.Second
 	addr := startServer(t, c)
 	conns := map[string]*bufio.Reader{}
 	for _, text := range []string{"G", "GET /k HT", "GET /k HTTP/1.1\r\n", "GET /k HTTP/1.1\r\nHos", "GET /k HTTP/1.1\r\nHost: x\r\n"} {
@@ -88,4 +88,22 @@ func TestSlowHeaderGets408(t *testing.T) {
 	if got, err := io.ReadAll(silent); len(got) > 0 || err != nil {
 		t.Errorf("a client that sent nothing got %q, %v; want a closed connection", got, err)
 	}
+}
+
+// A balancer pools connections that it has opened but not needed. A write on one that is being closed gets 502.
+func TestUnusedConnectionStaysOpenLikeAnIdleOne(t *testing.T) {
+	t.Parallel()
+	c := testConfig(&memKeys{}, nil)
+	c.Limits.HeaderTimeout = 200 * time.Millisecond
+	addr := startServer(t, c)
+	unused, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unused.Close()
+	for range 2 { // the time for a header passes
+		wantResponse(t, "a slow header", dialAndSend(t, addr, "G"), http.StatusRequestTimeout)
+	}
+	io.WriteString(unused, "GET /k HTTP/1.1\r\nHost: x\r\n\r\n")
+	wantResponse(t, "the first request", bufio.NewReader(unused), http.StatusNotFound)
 }

@@ -43,8 +43,8 @@ func TestEndlessHeadersAreCutOff(t *testing.T) {
 		began := time.Now()
 		silent, slow := p.dial(), p.dial()
 		p.clients.Go(func() { writeSlowly(slow, "GET /k HTTP/1.1\r\nX: "+strings.Repeat("x", 1000), time.Second) })
-		expectClosedBetween(t, silent, began, headerTimeout, headerTimeout)
 		expectClosedBetween(t, slow, began, headerTimeout, headerTimeout+2*time.Second)
+		expectClosedBetween(t, silent, began, idleTimeout, idleTimeout)
 	})
 }
 

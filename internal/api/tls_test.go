@@ -170,7 +170,7 @@ func TestSilentHandshakeIsCutOff(t *testing.T) {
 		expectClosedBetween(t, silent, began, headerTimeout, headerTimeout)
 		expectClosedBetween(t, halfway, began, headerTimeout, headerTimeout)
 		secured := p.dialTLS(t)
-		expectClosedBetween(t, secured, time.Now(), headerTimeout, headerTimeout)
+		expectClosedBetween(t, secured, time.Now(), idleTimeout, idleTimeout)
 	})
 }
 

@@ -86,6 +86,7 @@ type conn struct {
 
 	// The fields below are used only by the connection's serving goroutine and its helper goroutines.
 	awaitingFirstRequest bool                   // no byte of the first request has arrived yet
+	used                 bool                   // net/http has begun to read
 	firstByte            [1]byte                // the connection's first byte; read ahead to recognise TLS
 	header               atomic.Int32           // the state of the next request's header; see header.go
 	peeked               bool                   // the next read must return firstByte
@@ -136,7 +137,7 @@ func (c *conn) Read(p []byte) (int, error) {
 		return c.readBody(p)
 	}
 	for {
-		n, err := c.readPlaintext(p)
+		n, err := c.readRequest(p)
 		if !c.serving.Load() {
 			c.watchHeader(p[:n], err)
 		}

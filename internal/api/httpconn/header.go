@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"time"
 )
 
 // If a header does not arrive in time, net/http closes the connection silently, or calls the fragment malformed. It has
@@ -17,6 +18,21 @@ const (
 	headerRefused  // the 408 was sent
 	headerAnswered // net/http has refused the request by itself
 )
+
+// readRequest treats an unused connection as idle, whereas net/http would close it after HeaderTimeout. A balancer may
+// pool it for longer, and lose the write that it sends at that moment.
+func (c *conn) readRequest(p []byte) (int, error) {
+	if c.used || c.spare {
+		return c.readPlaintext(p)
+	}
+	c.used = true
+	_ = c.SetReadDeadline(time.Now().Add(c.server.limits.IdleTimeout))
+	n, err := c.readPlaintext(p)
+	if n > 0 {
+		_ = c.SetReadDeadline(time.Now().Add(c.server.limits.HeaderTimeout))
+	}
+	return n, err
+}
 
 // watchHeader follows the result of a read outside a handler. A connection that times out while idle gets no response:
 // the client could take it for the answer to a request that it sends at that moment.

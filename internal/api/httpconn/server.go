@@ -49,7 +49,7 @@ type Config struct {
 // Limits bound the time and memory that connections can use. All must be positive.
 type Limits struct {
 	HeaderTimeout time.Duration // from a request's first byte to the end of its headers
-	IdleTimeout   time.Duration // between two requests of a connection
+	IdleTimeout   time.Duration // before each request of a connection
 	StallTimeout  time.Duration // how long an upload or download may make no progress at all
 	StopTimeout   time.Duration // grace period for requests in progress when the server stops
 	HeaderBytes   int           // size limit of request line and headers; net/http adds 4 KiB of slack
