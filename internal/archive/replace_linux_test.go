@@ -46,8 +46,10 @@ func TestReplacedFileKeepsItsRights(t *testing.T) {
 		t.Run(attribute, func(t *testing.T) {
 			folder := t.TempDir()
 			path := filepath.Join(folder, "file")
-			if err := errors.Join(os.WriteFile(path, nil, 0o600), unix.Chmod(path, 0o2750), unix.Setxattr(filepath.Join(folder, on), attribute, []byte(readerACL), 0)); err != nil {
-				t.Skip(err)
+			if err := errors.Join(os.WriteFile(path, nil, 0o600), unix.Chmod(path, 0o2750), unix.Setxattr(filepath.Join(folder, on), attribute, []byte(readerACL), 0)); errors.Is(err, errors.ErrUnsupported) {
+				t.Skip("this file system lacks the attribute")
+			} else if err != nil {
+				t.Fatal(err)
 			}
 			expectSameRights(t, path, "new", replaceWith)
 			expectSameRights(t, path, "newer", func(path, text string) error { return atomicfile.Write(path, []byte(text), 0o644) })
