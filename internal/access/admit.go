@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 const (

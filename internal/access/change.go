@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/release"
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/release"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 // spreadTimeout is how long a change waits for the nodes that are up.

@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/quota"
-	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/timing"
 )

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/estorajed/estorajed/internal/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/atomicfile"
 )
 
 // readerACL is what 'chmod 600; setfacl -m u:33:r' leaves.

@@ -13,8 +13,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Each further attempt means that another write has succeeded. The pause before it is random, and grows by pauseStep.

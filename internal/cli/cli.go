@@ -18,9 +18,9 @@ import (
 	"github.com/estorajed/estorajed/internal/daemon"
 	"github.com/estorajed/estorajed/internal/daemon/setup"
 
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
-	"github.com/estorajed/estorajed/internal/telemetry"
 	"github.com/estorajed/estorajed/internal/tether"
 )
 

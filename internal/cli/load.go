@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // 'estorajed load' sends a mix of reads, writes and deletes, at a rate that does not strain a laptop. It generates

@@ -15,10 +15,10 @@ import (
 
 	"github.com/estorajed/estorajed/internal/daemon"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/tether"
 )
 

@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/textfile"
 
 	"github.com/mattn/go-isatty"
 

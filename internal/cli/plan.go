@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Timing of -wait.

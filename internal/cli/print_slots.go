@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/atomicfile"
 )
 
 // A reload of Caddy breaks the connections that are being opened. So its list names small files, the slots, which it

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (

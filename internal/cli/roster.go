@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/estorajed/estorajed/internal/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/atomicfile"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"

@@ -17,9 +17,9 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // A machine is this one, while init or join makes it a node.

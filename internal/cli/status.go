@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/overview"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const watchInterval = 2 * time.Second

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/encoding/prototext"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 // etcd raises an alarm when it cannot go on safely, and accepts no changes until somebody disarms it. The node that runs

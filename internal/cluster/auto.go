@@ -19,7 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 // With Config.Auto, an empty node asks all nodes of Config.Initial what they are. If one runs etcd, it joins. If all

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 // Timeouts and size limits for the HTTP requests between voters during bootstrap.

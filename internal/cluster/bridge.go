@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 // etcd dials only the addresses in its member list, and changing that list takes a quorum. Two voters can talk as long

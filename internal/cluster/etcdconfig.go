@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/features"
 
-	"github.com/estorajed/estorajed/internal/exclusive"
+	"github.com/estorajed/estorajed/internal/base/exclusive"
 )
 
 // Settings of the embedded etcd. Users never wait for etcd, so its timeouts are long. Short timeouts would cause

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/release"
+	"github.com/estorajed/estorajed/internal/base/release"
 )
 
 // Release returns the number of the member's release. Those up to 0.4 may have only a commit as their Version.

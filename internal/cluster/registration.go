@@ -8,7 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/estorajed/estorajed/internal/release"
+	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/embed"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 // Bounds of the exponential backoff between restarts of etcd. The backoff resets once etcd has run for restartWaitMax.

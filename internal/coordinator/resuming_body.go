@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/valueio"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/timing"
-	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // A resumingBody reads a value from one replica, and switches to another replica if the stream fails. A damaged copy or

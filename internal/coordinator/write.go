@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/stack"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/stack"
 	"github.com/estorajed/estorajed/internal/timing"
 )
 

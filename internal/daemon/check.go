@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/estorajed/estorajed/internal/base/textfile"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/security"
-	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // Check reads the data directory, the tokens and the certificates as the node would. Root reads them as the

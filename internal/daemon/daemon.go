@@ -17,6 +17,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/token"
 
+	"github.com/estorajed/estorajed/internal/base/telemetry"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 	"github.com/estorajed/estorajed/internal/bugreport"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/config"
@@ -24,8 +26,6 @@ import (
 	"github.com/estorajed/estorajed/internal/node"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/security"
-	"github.com/estorajed/estorajed/internal/telemetry"
-	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // A UsageError means that the settings or the files are wrong, and that nothing was started.

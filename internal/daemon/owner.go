@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/estorajed/estorajed/internal/textfile"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/textfile"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 
 	"github.com/hashicorp/go-hclog"
 

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/textfile"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 
 	systemd "github.com/coreos/go-systemd/v22/daemon"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/node"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // reportInterval is the interval between reports to systemd. If half the watchdog timeout is shorter, that is used

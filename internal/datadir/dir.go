@@ -13,7 +13,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/estorajed/estorajed/internal/exclusive"
+	"github.com/estorajed/estorajed/internal/base/exclusive"
 )
 
 const (

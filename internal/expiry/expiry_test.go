@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 var aMinute = register.Lifetime{TTL: time.Minute}

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/rollback"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // A node that is alone in its cluster has nobody to ask whether that is true. This file handles the calls that say no.

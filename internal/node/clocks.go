@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // watchClocks compares this node's clock with those of its peers until ctx ends; see replica.Replica.CompareClocks.

@@ -13,9 +13,9 @@ import (
 	"github.com/estorajed/estorajed/internal/health"
 
 	"github.com/estorajed/estorajed/internal/admin"
+	"github.com/estorajed/estorajed/internal/base/exclusive"
+	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/exclusive"
-	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
-	"github.com/estorajed/estorajed/internal/release"
 )
 
 // loadStoredView loads the view from the data directory: the cluster's settings, members and ring table. It returns nil

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/release"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/rebalance"
-	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 func (n *Node) newRebalancer() *rebalance.Rebalancer {

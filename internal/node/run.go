@@ -8,12 +8,12 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/rollback"
 	"github.com/estorajed/estorajed/internal/security"
-	"github.com/estorajed/estorajed/internal/sleep"
-	"github.com/estorajed/estorajed/internal/socket"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/hang"
 )

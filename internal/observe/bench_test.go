@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // BenchmarkUnsampledPut measures the telemetry overhead of an unsampled put. Every request pays this cost.

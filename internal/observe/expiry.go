@@ -1,8 +1,8 @@
 package observe
 
 import (
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/expiry"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // Values of the "by" label: what found a key due.

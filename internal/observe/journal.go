@@ -7,8 +7,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/store"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // syncedCallback returns a callback that updates the metrics for each journal batch, a group of writes that share one

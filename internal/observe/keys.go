@@ -7,10 +7,10 @@ import (
 	"io"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // Keys returns a wrapper that counts and times operations on keys. Each write also gets a span, `coordinate put` or

@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/store"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // The constants in this file are indexes into a label's list of values. They select a series in telemetry.Family.At.

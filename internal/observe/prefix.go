@@ -3,9 +3,9 @@ package observe
 import (
 	"cmp"
 
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // OtherKeys is the label of the keys whose prefix has no rule. No prefix is spelled so, because Escape encodes a star.

@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 func TestRepairEventsAreCountedAndLogged(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
-	"github.com/estorajed/estorajed/internal/telemetry"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 

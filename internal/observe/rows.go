@@ -4,10 +4,10 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/replica"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // This file holds rows of the metrics catalogue, grouped by area. The Help and Use texts are written for operators.

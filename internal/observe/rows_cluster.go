@@ -1,9 +1,9 @@
 package observe
 
 import (
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/rebalance"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // This file holds the rows of the metrics catalogue for members, etcd and moves.

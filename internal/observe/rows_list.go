@@ -2,7 +2,7 @@ package observe
 
 import (
 	"github.com/estorajed/estorajed/internal/api"
-	"github.com/estorajed/estorajed/internal/telemetry"
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 )
 
 // Values of the "result" label: how a list or an export ended.

@@ -1,8 +1,8 @@
 package observe
 
 import (
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 func (f *families) peer() []telemetry.Metric {

@@ -1,8 +1,8 @@
 package observe
 
 import (
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/store"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // This file holds rows of the metrics catalogue, grouped by area. The Help and Use texts are written for operators.

@@ -1,7 +1,7 @@
 package observe
 
 import (
-	"github.com/estorajed/estorajed/internal/telemetry"
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/watch"
 )
 

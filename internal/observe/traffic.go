@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/telemetry"
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 )
 
 // Traffic sums up the requests for keys that this node has answered. It reads only their series, so it costs far less

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/store"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // A fakePart stands in for a component that the Observer wraps. It returns what the test has set, and records its

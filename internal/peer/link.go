@@ -8,9 +8,9 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Heartbeats are small, so they pass a path with a wrong MTU. A probe is a heartbeat that is larger than a jumbo frame.

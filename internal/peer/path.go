@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // A peer without a session need not be dead. This file gathers its other signs of life, which name the broken part.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/mem"
 
-	"github.com/estorajed/estorajed/internal/socket"
+	"github.com/estorajed/estorajed/internal/base/socket"
 )
 
 // gRPC clears a pooled buffer to its end before each use, and its own pool has no size between 32 KiB and 1 MiB. Each

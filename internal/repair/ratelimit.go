@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Repair has no rate limit, unless the operator sets one.

@@ -21,8 +21,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/atomicfile"
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 // The names of the files in a certificate folder.

@@ -17,7 +17,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/atomicfile"
 )
 
 // caKeyFile holds the CA's private key, which signs new certificates. Only a node with a Signer needs it.

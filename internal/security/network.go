@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/socket"
+	"github.com/estorajed/estorajed/internal/base/socket"
 )
 
 // A Network connects nodes by mutual TLS. Both ends must present a certificate that is signed by a trusted CA. Even the

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/textfile"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 )
 
 // The errors of ParseCertificates and parseKey continue a sentence that begins with the file's name.

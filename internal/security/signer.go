@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/atomicfile"
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 const clusterCALifetime = 30 * year

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/estorajed/estorajed/internal/base/valueio"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/hang"
 	"github.com/estorajed/estorajed/internal/store/keyfile"
 	"github.com/estorajed/estorajed/internal/store/vfs"
-	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // An openFile is a key file whose trailer (the metadata after the value) has been read and checked.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 // This file runs the scrub, which reads all key files in the background to find damage. One reading of all files is a

@@ -12,12 +12,12 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/estorajed/estorajed/internal/base/valueio"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/journal"
 	"github.com/estorajed/estorajed/internal/store/keyfile"
 	"github.com/estorajed/estorajed/internal/store/vfs"
-	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // A stagedValue is a large value on the disk that no record refers to yet.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 	"github.com/estorajed/estorajed/internal/security"
-	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // A File is the parsed text.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/estorajed/estorajed/internal/atomicfile"
-	"github.com/estorajed/estorajed/internal/textfile"
+	"github.com/estorajed/estorajed/internal/base/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 )
 
 // A tokenFile is a snapshot of the token file. If the file could not be read, the problem field holds the reason.

@@ -16,8 +16,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/estorajed/estorajed/internal/sleep"
-	"github.com/estorajed/estorajed/internal/textfile"
+	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 )
 
 // Prefix is the start of every token; the full form is esto_NAME_SECRET. The prefix lets secret scanners find

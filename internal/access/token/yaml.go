@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/estorajed/estorajed/internal/textfile"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 )
 
 // A Reader walks the YAML of a token file or a policy. Decoding into a struct would not do: YAML reads some spellings

@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/socket"
+	"github.com/estorajed/estorajed/internal/base/socket"
 )
 
 // Clients may be slow, and may pause. Examples are a paused media player, a client on a slow link, and a database dump

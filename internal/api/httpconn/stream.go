@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/socket"
+	"github.com/estorajed/estorajed/internal/base/socket"
 )
 
 // A Request is the handler's side of a Stream.

@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/exclusive"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/daemon"
 	"github.com/estorajed/estorajed/internal/datadir"
-	"github.com/estorajed/estorajed/internal/exclusive"
 )
 
 const dialTimeout = 5 * time.Second

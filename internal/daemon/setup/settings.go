@@ -12,11 +12,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/daemon"
 	"github.com/estorajed/estorajed/internal/datadir"
-	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // isGiven reports whether a setting comes with the command, as a flag or a variable.

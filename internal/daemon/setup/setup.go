@@ -11,12 +11,12 @@ import (
 	"path/filepath"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
-	"github.com/estorajed/estorajed/internal/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/atomicfile"
+	"github.com/estorajed/estorajed/internal/base/textfile"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/daemon"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/security"
-	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // SettingsHeader begins the settings in a data directory. Whatever is given that directory reads them.

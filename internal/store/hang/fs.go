@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/store/journal"
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 

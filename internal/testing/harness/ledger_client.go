@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )

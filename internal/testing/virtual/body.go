@@ -6,9 +6,9 @@ import (
 	"io"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/base/valueio"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/sleep"
-	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // chunkSize is the size of one chunk of a streamed value, in bytes.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 )
 
 // A cpuComparison holds the CPU time per request of several clusters (sides). The first side is the baseline.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/estorajed/estorajed/internal/exclusive"
+	"github.com/estorajed/estorajed/internal/base/exclusive"
 )
 
 // moveDataDir moves a cluster's data folder to a new location. It returns an error if the cluster is running.

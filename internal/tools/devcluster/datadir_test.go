@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/exclusive"
+	"github.com/estorajed/estorajed/internal/base/exclusive"
 )
 
 // writeEmpty writes empty files, and creates their folders.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/estorajed/estorajed/internal/exclusive"
+	"github.com/estorajed/estorajed/internal/base/exclusive"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
