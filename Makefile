@@ -295,7 +295,7 @@ chaos: caddy ## five real nodes behind Caddy, with injected faults (needs root a
 mutants: ## deliberate bugs, each of which a simulation, or a script, must catch; PART=3/7 runs every seventh, starting with the third
 	go test -tags mutants $(MUTATED) -run '^TestMutants$$' -count=1 -timeout 40m -v $(if $(PART),-args -part=$(PART))
 
-fuzz: ## every fuzz test for FUZZTIME=30s; PART=2/5 runs every fifth, starting with the second, FUZZ=internal/key those of a folder
+fuzz: ## every fuzz test for FUZZTIME=30s; PART=2/5 runs every fifth, starting with the second, FUZZ=internal/model/key those of a folder
 	@tests=$$(grep -ro --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' $(FUZZ) | sort | awk -F '/[^/]*:func ' -v part='$(or $(PART),1/1)' ' \
 		BEGIN { split(part, p, "/"); if (p[1] < 1 || p[1] > p[2]) exit 1 } \
 		NR % p[2] == p[1] % p[2] { print "./" $$1, $$2 }') || { echo 'PART=$(PART) is invalid: use the form 2/5; nothing was tested'; exit 1; }; \

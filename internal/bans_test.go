@@ -24,7 +24,7 @@ type ban struct {
 func bans() []ban {
 	pure := func(file string) bool {
 		dir := path.Dir(file)
-		return !strings.HasSuffix(file, "_test.go") && slices.Contains([]string{"internal/key", "internal/ring", "internal/register"}, dir)
+		return !strings.HasSuffix(file, "_test.go") && slices.Contains([]string{"internal/model/key", "internal/model/ring", "internal/model/register"}, dir)
 	}
 	isTest := func(file string) bool { return strings.HasSuffix(file, "_test.go") }
 	return []ban{
@@ -174,15 +174,15 @@ func TestBansCatchViolations(t *testing.T) {
 		file, source string
 		violations   int
 	}{
-		{"internal/ring/plan.go", `import "time"; var x = time.Now()`, 1},
-		{"internal/ring/plan.go", `import "time"; var x = time.Second`, 0},
-		{"internal/ring/plan_test.go", `import "time"; var x = time.Now()`, 0},
-		{"internal/ring/plan.go", `import "math/rand/v2"; var x = rand.IntN(3)`, 1},
-		{"internal/ring/plan.go", `import "math/rand/v2"; var x = rand.New(nil)`, 0},
-		{"internal/key/key.go", `import "net/http"`, 1},
-		{"internal/key/key.go", `import "github.com/cespare/xxhash/v2"`, 0},
-		{"internal/key/key.go", `import "github.com/prometheus/client_golang/prometheus"`, 1},
-		{"internal/register/op.go", `func f() { go f() }`, 1},
+		{"internal/model/ring/plan.go", `import "time"; var x = time.Now()`, 1},
+		{"internal/model/ring/plan.go", `import "time"; var x = time.Second`, 0},
+		{"internal/model/ring/plan_test.go", `import "time"; var x = time.Now()`, 0},
+		{"internal/model/ring/plan.go", `import "math/rand/v2"; var x = rand.IntN(3)`, 1},
+		{"internal/model/ring/plan.go", `import "math/rand/v2"; var x = rand.New(nil)`, 0},
+		{"internal/model/key/key.go", `import "net/http"`, 1},
+		{"internal/model/key/key.go", `import "github.com/cespare/xxhash/v2"`, 0},
+		{"internal/model/key/key.go", `import "github.com/prometheus/client_golang/prometheus"`, 1},
+		{"internal/model/register/op.go", `func f() { go f() }`, 1},
 		{"internal/store/store.go", `func f() { go f() }`, 0},
 		{"internal/store/store.go", `import "os"; func f() { os.Exit(1) }`, 1},
 		{"internal/store/main_test.go", `import "os"; func f() { os.Exit(1) }`, 0},

@@ -21,11 +21,11 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // Config configures a Holder. All fields are required.

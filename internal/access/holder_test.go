@@ -11,11 +11,11 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/base/release"
-	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // Package testing/virtual runs whole clusters of holders.

@@ -17,8 +17,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/health"
 )
 
 // Commands is the interface through which Handler changes the cluster. Each command method returns a one-line

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/model/health"
 )
 
 // fakeCommands stands in for the node, and records the last command that it received.

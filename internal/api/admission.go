@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/timing"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/timing"
 )
 
 // A limit admits a request, or refuses it. It may wait. The request holds its slot until the response is written.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // noopKeys implements Keys with almost no work, so that the benchmarks measure only this package.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 const bodyDrainTimeout = 10 * time.Second // time limit for draining a body that is no longer needed

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 func upload(t *testing.T, addr, body, header string, chunked bool) response {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A byteRange is the single range that a client requested (RFC 9110, section 14). It covers the offsets [first, last].

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // condition holds a request's precondition headers (RFC 9110, section 13.1). If-Unmodified-Since is ignored if If-Match

@@ -12,7 +12,7 @@ import (
 
 	"github.com/dunglas/httpsfv"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // digestFields are the two headers that carry the client's checksum of the request body (RFC 9530). This server stores

@@ -12,7 +12,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // A form reads a multipart/form-data POST, as sent by browsers and curl -F. The value to store is the form's only file.

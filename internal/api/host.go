@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // checkHost guards against DNS rebinding. A web site can point its own name at 127.0.0.1, and its pages then count as

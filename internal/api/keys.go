@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // checkQuery rejects a write's parameters, except "consistency" and those in allowed. Otherwise, writes to /a?1 and /a?2

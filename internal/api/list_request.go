@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/key"
 )
 
 // The forms of a list, as Summary.ListFormat names them.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/tfstate"
 )
 

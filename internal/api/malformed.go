@@ -12,7 +12,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // reportMalformed reports input that is not a valid request, and so reaches no handler. respond sends the response, and

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A modTime is the time at which a value was written, truncated to whole seconds for Last-Modified.

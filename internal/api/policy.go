@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // Policy holds the cluster's tokens and rules. A change returns once the reachable nodes obey it. by names the token

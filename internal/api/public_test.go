@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 func TestEverybodyReadsAPublicPrefixAndNothingElse(t *testing.T) {

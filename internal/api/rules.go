@@ -4,12 +4,12 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/base/release"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/model/timing"
 	"github.com/estorajed/estorajed/internal/quota"
-	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // rules returns the rules for prefixes that are in use.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/cas"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 func TestUploadUnderWayEscapesNoRule(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A browser adds its user's login to each request: a remembered password, or a client certificate. So whoever may write

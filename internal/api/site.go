@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // Under the name Config.SiteHost, a node is a file server for its public keys. That origin has no login, no web UI and

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 func TestSiteHostServesOnlyPublicKeysWhateverTheLogin(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 func TestOutcomesMapToStatusCodes(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // An import or a restore leaves a key alone that is already as it should be. Under -keep, the write would only fill the

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/key"
 )
 
 func TestOtherProtocolsDestroyNoValue(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 func TestTokenRecordsOnlyWhatItCouldHaveSeen(t *testing.T) {

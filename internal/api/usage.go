@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/usage"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/usage"
 )
 
 // top answers with the busiest tokens, addresses and keys. Even an admin sees only the keys that it may read.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 // A Backup is what import and verify read: a *Tar or a *Folder. It can be read once.

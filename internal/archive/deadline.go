@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 // deadlineTolerance is how far two deadlines may be apart and still count as equal. An import sends the time left, so

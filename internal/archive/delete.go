@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // A counted key is one that the user is told about. A damaged key has no ETag.

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // Destroy counts the earlier versions, and removes them for good if confirm returns nil. Present values stay. The

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // ErrNoRules says that a node's release cannot apply its rules to the keys that exist.

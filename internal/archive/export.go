@@ -7,9 +7,9 @@ import (
 	"io"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 // A sink takes the keys of an export, in ascending order. Close marks the backup as complete.

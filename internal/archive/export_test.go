@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 func TestExportResumesWhereverTheStreamIsCut(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 const walkBatch = 256 // names that are read from a folder at a time

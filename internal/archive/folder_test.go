@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 func exportFolder(t *testing.T, keys map[string]value) string {

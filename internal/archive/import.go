@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 // longValues is how many values of more than memoryBytesMax an import holds at a time.

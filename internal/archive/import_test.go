@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 func TestImportKeepsExistingKeysUnlessToldOtherwise(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // This file moves one value. Each transfer is verified by its SHA-256, and Progress.Done and Progress.Total count its bytes.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 // manifestName is the file in an exported folder that holds what files cannot: types, checksums and unusual keys.

@@ -15,7 +15,7 @@ type mutant struct{ name, file, old, new, caughtBy string }
 
 var mutants = []mutant{
 	{"import accepts a cut archive", "archive/backup.go", "		if err == io.EOF {\n			return nil", "		if err == io.EOF || errors.Is(err, tarfile.ErrCut) {\n			return nil", "TestImportRefusesAnArchiveCutAtAnyBlock"},
-	{"a value's checksum is not checked", "archive/tarfile/tarfile.go", "c.sum.Sum64() != c.want", "false", "TestImportNeverStoresAWrongValue"},
+	{"a value's checksum is not checked", "model/tarfile/tarfile.go", "c.sum.Sum64() != c.want", "false", "TestImportNeverStoresAWrongValue"},
 	{"an export goes on in another cluster", "archive/export.go", "b.Cluster != d.first.Cluster", "false", "TestFailedExportLeavesNoValidArchive"},
 	{"a resumed export starts again", "archive/export.go", "		d.query.After = m.Key\n", "", "TestExportResumesWhereverTheStreamIsCut"},
 	{"delete takes a version that it has not counted", "archive/delete.go", `if d.ETag != "" {`, "if false {", "TestDeleteTouchesOnlyWhatWasCounted"},

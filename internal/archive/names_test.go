@@ -14,7 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/text/encoding/japanese"
 
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 // zipOf packs files with the content x, as Windows does.

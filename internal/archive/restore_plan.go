@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // A Step puts an earlier version back, or deletes a key. It applies only if the key is still as it was planned for. The

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 func TestStepToDeletesOnlyWhatHistoryProvesAbsent(t *testing.T) {

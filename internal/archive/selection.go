@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 // selects reports whether the job works on k.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // Each further attempt means that another write has succeeded. The pause before it is random, and grows by pauseStep.

@@ -8,7 +8,7 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 func TestWriteRepeatsOnlyWhatIsSafe(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // Keys carries out operations on keys. Its methods may run concurrently.

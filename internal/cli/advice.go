@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // withAdvice says which flag or variable would get a refused request through.

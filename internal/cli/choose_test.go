@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/security"
 )
 

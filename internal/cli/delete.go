@@ -8,7 +8,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // deletePrefix deletes the keys that begin with a prefix, after it has said how many they are.

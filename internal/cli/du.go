@@ -12,11 +12,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/rules"
 	"github.com/estorajed/estorajed/internal/quota"
-	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // du prints the keys and bytes of each folder with a prefix. The list is sorted, so it holds one folder's sum at a time.

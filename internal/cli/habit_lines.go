@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // A guess finds the line that somebody meant who has typed get, put, cp, rm or ls as for another program.

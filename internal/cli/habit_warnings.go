@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // This file warns of lines that are valid, but most likely not what was meant. Scripts rely on them, so they still run.

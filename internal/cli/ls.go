@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/archive"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // ls prints the keys and folders that begin with a prefix, as they arrive.

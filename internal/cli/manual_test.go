@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 func TestTablesOfTheManualMatchTheCode(t *testing.T) {

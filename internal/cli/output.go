@@ -18,7 +18,7 @@ import (
 
 	"github.com/mattn/go-isatty"
 
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 func (in *invocation) note(text string) { fmt.Fprintln(in.stderr, "estorajed: note: "+printable(text)) }

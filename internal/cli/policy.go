@@ -13,10 +13,10 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/base/textfile"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // policyCommand prints the policy, or does what its first argument says.

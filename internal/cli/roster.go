@@ -15,9 +15,9 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/atomicfile"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // A roster names the members that a cluster had at some time. Through them, a command finds the cluster when the nodes

@@ -11,7 +11,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 const ruleExample = "rule -expire ci/=30d,renew -quota ci/=200GiB,evict"

@@ -16,10 +16,10 @@ import (
 	"github.com/estorajed/estorajed/internal/daemon/setup"
 	"github.com/estorajed/estorajed/internal/security"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // A machine is this one, while init or join makes it a node.

@@ -11,9 +11,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/overview"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/overview"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // writeOverview prints the overview for people: the verdict, a table of the nodes, etcd and the ring, and the moves.

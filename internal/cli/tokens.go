@@ -10,9 +10,9 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/health"
 )
 
 // listTokens prints the tokens of the policy, or else those of the node's token file, whose grants no request tells.

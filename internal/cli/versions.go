@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // listVersions prints the versions of a key, or the earlier versions of the keys with a prefix.

@@ -8,8 +8,8 @@ import (
 	"io"
 	"syscall"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // watchPrefix prints the keys that begin with a prefix, and then their changes, until it is interrupted.

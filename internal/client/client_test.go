@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 func clientOf(t *testing.T, rawURL string) Client {

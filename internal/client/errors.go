@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // A ConnectionError means that no complete response arrived.

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // Invite makes an invitation for one machine. name may be empty. It takes the node's own token.

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // A Condition ties a request to the state of its key. Each field is an ETag with its quotes, or "*", or empty.

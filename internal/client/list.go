@@ -10,8 +10,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // A ListQuery selects keys. The zero value selects all.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // Ready asks whether the node serves. If it does not, the error is a *StatusError with the reason.

@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 const policyPath = "/_policy"

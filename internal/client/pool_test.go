@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // listingNode returns the client of a node that belongs to the cluster, and answers lists with the handler.

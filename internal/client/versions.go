@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // ErrNoVersions says that a server does not know /_versions.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A node may come back with any addresses. It registers them in etcd, but etcd needs a quorum for that, and the voters

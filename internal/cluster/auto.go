@@ -18,8 +18,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 	"go.uber.org/zap"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // With Config.Auto, an empty node asks all nodes of Config.Initial what they are. If one runs etcd, it joins. If all

@@ -49,7 +49,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/estorajed/estorajed/internal/base/release"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/security"
 )
 

@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // Form makes this node a member of a new cluster or, if Config.Join is set, of an existing one. It returns once the

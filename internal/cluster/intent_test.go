@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 

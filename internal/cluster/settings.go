@@ -3,7 +3,7 @@ package cluster
 import (
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // Settings are fixed when the cluster is created.

@@ -8,7 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A Status describes the state of etcd and this node's share of the ring. It comes from cached data, so it is cheap to

@@ -5,11 +5,11 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A View is a snapshot of the cluster state that the nodes have agreed on. Each node keeps its latest View on disk, so

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // A Config holds the parsed and validated settings from the command line, the environment and the configuration file.

@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/estorajed/estorajed/internal/base/textfile"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // fromFile reads the YAML file that -config names. Each line sets one flag, written without its leading dash.

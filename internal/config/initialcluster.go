@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A Member is one node of -initialCluster.

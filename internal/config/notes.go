@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // A Note warns about a setting that is accepted, but may not do what the user expects.

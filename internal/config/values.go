@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // Each function below parses one kind of flag value. Its error says which values are allowed. The caller adds the

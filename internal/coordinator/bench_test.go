@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/key"
 )
 
 // The reported allocations include those of the in-memory store: 3 to stage a body, and 1 to read a body.

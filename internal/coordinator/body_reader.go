@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A bodyReader feeds the body of a write to one replica, which stages it: the replica stores the bytes for the write to

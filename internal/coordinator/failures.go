@@ -3,7 +3,7 @@ package coordinator
 import (
 	"errors"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A write is handed to one coordinator after another. The failures type remembers why they have failed so far. If all

@@ -4,8 +4,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // membersMax is the maximum size of a replica set. While a partition moves, its set has both the old and the new

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // fold runs one round for the caller's write and the writes that wait behind it (see register.Fold). The caller holds

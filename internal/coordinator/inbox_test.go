@@ -4,7 +4,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 func TestInboxKeepsAnyNumberOfRepliesInOrder(t *testing.T) {

@@ -3,7 +3,7 @@ package coordinator
 import (
 	"sync"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // lineageMax limits the number of states in each map of a Lineage. Two full maps take about 8 MiB.

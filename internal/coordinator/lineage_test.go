@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A Lineage remembers more past states of a frequently written key than fit into a record's history.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // writeTimeReserve is the time that a delegated write sets aside for its Paxos rounds. The write stops waiting behind

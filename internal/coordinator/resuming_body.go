@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/valueio"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/timing"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/model/timing"
 )
 
 // A resumingBody reads a value from one replica, and switches to another replica if the stream fails. A damaged copy or

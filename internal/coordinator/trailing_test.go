@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // A pacedCluster has three replicas whose uploads take time, and a fourth node without copies.

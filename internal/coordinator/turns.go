@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // turnWaitersMax is how many writes may wait for one key's turn, that is, for the lock on that key.

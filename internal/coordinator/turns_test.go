@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // withPutDelay returns a configuration hook that delays each Put of the store by d.

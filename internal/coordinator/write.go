@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/stack"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/timing"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/model/timing"
 )
 
 const (

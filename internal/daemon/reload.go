@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // A reloader handles SIGHUP: it reads the configuration again, and the node applies the settings that can change while

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // setClocks sets the errors of the own clock and of those that are heard.

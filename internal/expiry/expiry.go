@@ -20,9 +20,9 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/estorajed/estorajed/internal/cas"
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // Config has the dependencies of an Expirer. All fields but the last two are required.

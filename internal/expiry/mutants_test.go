@@ -30,7 +30,7 @@ func mutants() []mutant {
 		{"a due key is hidden, not deleted", change(keys, "		if eventual {", "		if true {"), virtual, leases},
 		{"a read answers 404 after its delete got 412", change(keys, "		case err == nil:\n			return register", "		case err == nil || errors.Is(err, register.ErrPrecondition):\n			return register"), virtual, leases},
 		{"the delete has no condition", change(keys, ", Condition: register.IfVersion(version)}", "}"), virtual, leases},
-		{"a renewal keeps the version", change("register/write.go", "		r.Metadata, r.Value = ", "		if newest.Present() && newest.Value.Sum == o.task.value.Sum {\n			r.Version, version = newest.Version, newest.Version\n		}\n		r.Metadata, r.Value = "), virtual, leases},
+		{"a renewal keeps the version", change("model/register/write.go", "		r.Metadata, r.Value = ", "		if newest.Present() && newest.Value.Sum == o.task.value.Sum {\n			r.Version, version = newest.Version, newest.Version\n		}\n		r.Metadata, r.Value = "), virtual, leases},
 		{"keys are judged by the hybrid clock", change("replica/ceiling.go", "	return r.wall.now()\n", "	return r.clock.Time(r.wall.now()).Wall()\n"), virtual, leases},
 		{"keys are judged by the own clock", change(clock, "lower: earliest[(n-1)/2]", "lower: own"), "expiry", medians},
 		{"the deadline is set by the own clock", change(clock, "return now.upper, nil", "return now.own, nil"), "expiry", medians},

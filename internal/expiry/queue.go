@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 const never register.Deadline = math.MaxInt64

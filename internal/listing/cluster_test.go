@@ -11,11 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/replica"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // A testCluster has nodes named a, b, c and so on, whose indexes are maps. They answer through replica.Scanner.

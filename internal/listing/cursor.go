@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // batchGrowth is the factor by which a short page asks for more in each round, because it is passing tombstones.

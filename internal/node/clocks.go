@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/model/health"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/replica"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // watchClocks compares this node's clock with those of its peers until ctx ends; see replica.Replica.CompareClocks.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 func TestNodeWhoseClockWasAheadComesBack(t *testing.T) {

@@ -10,13 +10,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/model/health"
 
 	"github.com/estorajed/estorajed/internal/admin"
 	"github.com/estorajed/estorajed/internal/base/exclusive"
 	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // commands implements admin.Commands. Most commands only store the operator's request in etcd (cluster.Intent), and the

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // Forget ends the membership of nodes whose disks are lost. If confirmed is false, it only reports what would be lost.

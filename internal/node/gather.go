@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // The topics on which nodes ask each other. Their answers are compressed JSON. The overview has no topic, and plain JSON.

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/base/release"
-	"github.com/estorajed/estorajed/internal/health"
-	"github.com/estorajed/estorajed/internal/overview"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/health"
+	"github.com/estorajed/estorajed/internal/model/overview"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // reportTimeout is how long an overview waits for a node that hangs. It is below observe.DefaultSlow, so that an open

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // This file has what a node does not get from the cluster: its own token, its token file and the rules of its flags.

@@ -10,9 +10,9 @@ import (
 	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/rebalance"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 func (n *Node) newRebalancer() *rebalance.Rebalancer {

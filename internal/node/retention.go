@@ -14,10 +14,10 @@ import (
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/retention"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/retention"
-	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/store/hang"
 )
 

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/health"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/rebalance"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 func describeMoves(s *apitypes.Status, status rebalance.Status, name func(ring.NodeID) string) {

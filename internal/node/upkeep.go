@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // record implements api.Config.Record.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/datadir"
-	"github.com/estorajed/estorajed/internal/usage"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/usage"
 )
 
 // usageSamples holds the samples of the nodes that have answered, and the names of the others.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/observe"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/store"
 )
 

@@ -41,10 +41,10 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 
 	"github.com/estorajed/estorajed/internal/base/telemetry"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/usage"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/model/usage"
 )
 
 // Config configures an Observer. Metrics, Tracer, Logger and Hash are required.

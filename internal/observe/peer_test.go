@@ -14,13 +14,13 @@ import (
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
-	"github.com/estorajed/estorajed/internal/health"
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/health"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 

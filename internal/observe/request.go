@@ -17,13 +17,13 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/estorajed/estorajed/internal/api"
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/expiry"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/timing"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/model/timing"
 )
 
 // DefaultSlow is the default of Config.Slow: a request that takes longer is logged as slow.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/register"
 )
 
 // resultOf maps err to an index into Results.Values. An error wraps its causes and may match several checks, so the

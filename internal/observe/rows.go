@@ -6,7 +6,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/coordinator"
-	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/replica"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api"
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/timing"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/timing"
 )
 
 // stepsOf says where the time of a request went. The result is not empty.

@@ -12,8 +12,8 @@ import (
 
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/observe"
-	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 

@@ -3,8 +3,8 @@ package observe
 import (
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/base/telemetry"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // Traffic sums up the requests for keys that this node has answered. It reads only their series, so it costs far less

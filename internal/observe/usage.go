@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/base/telemetry"
-	"github.com/estorajed/estorajed/internal/usage"
+	"github.com/estorajed/estorajed/internal/model/usage"
 )
 
 // TokenResults are the values of usage.Result.

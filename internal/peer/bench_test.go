@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // benchmark calls op from several goroutines. It reports the CPU time per call, for client and server combined.

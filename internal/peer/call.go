@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/register"
 )
 
 // A call is a request that waits for its answer. Its finish function runs exactly once: the goroutine that removes the

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 

@@ -3,8 +3,8 @@ package peer
 import (
 	"time"
 
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // Kind is the kind of a request to another node.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/register"
 )
 
 // A fault is an error encoded for the wire. The errors listed in sentinels and encodePart survive encoding, so

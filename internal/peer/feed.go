@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/peer/wire"
 )
 

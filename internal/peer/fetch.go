@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/estorajed/estorajed/internal/base/valueio"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/register"
 )
 
 // fetch returns the peer's own copy of k. If the "coordinated" argument is true, fetch returns the result of a

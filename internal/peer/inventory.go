@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // The requests in this file let package repair compare the copies of keys that two nodes hold. Digests returns

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/peer/wire"
 )
 

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/model/timing"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // An inboundOperation holds the state of one operation that another node has requested on its request stream.

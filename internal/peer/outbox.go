@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/register"
 )
 
 // An outboxItem is one envelope (a request or an answer) that waits to be sent in a batch. After push, only the outbox

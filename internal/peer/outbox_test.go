@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/register"
 )
 
 // filledOutbox returns an outbox that holds n envelopes, and their items. Each envelope has a key of keyLen bytes.

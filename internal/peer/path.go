@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/health"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/health"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A peer without a session need not be dead. This file gathers its other signs of life, which name the broken part.

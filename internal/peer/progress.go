@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // A Progress tells how up to date a node's data directory is. An incarnation is one run of the node's process; its

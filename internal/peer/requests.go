@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // A requestStream serves the stream on which another node sends its requests in batches.

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // Scan reads the peer's index for a list that uses the ring table of the given epoch. If the peer's release has no

@@ -11,9 +11,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/model/health"
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/peer/wire"
-	"github.com/estorajed/estorajed/internal/register"
 )
 
 // A session connects this node to one run of another node's process, from the handshake to the first failure. A failed

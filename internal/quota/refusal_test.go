@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 func versionOf(k key.Key) key.Key { return k.Version(strings.Repeat("0", key.VersionIDLength)) }

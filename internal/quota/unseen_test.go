@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
 )
 
 // atEachShare runs a test at nodes that hold few copies or none, long after their latest count.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // This file decides which members cannot hold partitions: those that stay down, are full, or run too old a release.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A backlog is the work that is left, whether or not it has begun.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A lost node's moves end before its successor has the keys. The work is not done until the successor has them.

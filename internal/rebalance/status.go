@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A Status describes the progress of rebalancing, and what blocks it.

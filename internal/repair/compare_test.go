@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // laggingPeer is a peer whose ring table may be out of date. It returns no digests for epochs later than its own, and

@@ -3,7 +3,7 @@ package repair
 import (
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A completeness tracks which of this node's partitions are known to have every chosen record. It serves reports to the

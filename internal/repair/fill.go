@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/health"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/health"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 const (

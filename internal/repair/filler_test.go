@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 func allUp(ring.NodeID) bool { return true }

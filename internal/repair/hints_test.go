@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // newHints returns an empty set of hints. A hint records that a replica missed a write of a key.

@@ -3,10 +3,10 @@ package repair
 import (
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A KeyUnion works out which keys a suspect leaf should cover. A leaf is one hash in a partition's digest, and is

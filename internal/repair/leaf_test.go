@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A oneKeyPeer is a node that returns the same key for every listing.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // Repair has no rate limit, unless the operator sets one.

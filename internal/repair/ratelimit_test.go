@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/model/inventory"
 )
 
 // newLimitedRepairer returns a Repairer that does not run.

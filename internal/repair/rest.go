@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/model/inventory"
 )
 
 // Copying has one rule for its clients. While they are served slowly, on this node or on a peer, it rests for the first

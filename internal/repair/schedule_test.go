@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A testSchedule wraps a schedule with a fake clock and the set of reachable peers.

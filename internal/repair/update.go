@@ -7,9 +7,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 const lookGrace = 1 * time.Second // how long to wait for the other replicas once enough have answered

@@ -3,8 +3,8 @@ package repair
 import (
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A Verification tracks whether this node has complete copies of the partitions that are moving to it. A partition's

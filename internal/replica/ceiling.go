@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/timing"
 	"github.com/estorajed/estorajed/internal/store/hang"
-	"github.com/estorajed/estorajed/internal/timing"
 )
 
 // The ceiling is a time that is kept on disk. This node promises and generates only ballots below the ceiling. A

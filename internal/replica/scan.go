@@ -3,8 +3,8 @@ package replica
 import (
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // A Scanner answers lists from this node's index. It votes exactly where Replica.Ask would answer a Look:

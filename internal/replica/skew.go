@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // Nodes refuse times that are more than register.MaxAhead ahead of their own. A node still gets that far ahead if it

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A write goes on once a majority has staged its value. So an accept may reach a slower replica before the bytes do. It

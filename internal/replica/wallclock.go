@@ -3,7 +3,7 @@ package replica
 import (
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A wallClock reads the system clock, but ignores a step to more than register.MaxAhead past its highest setting so

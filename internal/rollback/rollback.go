@@ -33,7 +33,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // Timing of the check.

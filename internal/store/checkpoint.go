@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/store/index"
 	"github.com/estorajed/estorajed/internal/store/journal"
 )

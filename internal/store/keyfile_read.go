@@ -12,8 +12,8 @@ import (
 	"sync"
 
 	"github.com/estorajed/estorajed/internal/base/valueio"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/store/hang"
 	"github.com/estorajed/estorajed/internal/store/keyfile"
 	"github.com/estorajed/estorajed/internal/store/vfs"

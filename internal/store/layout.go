@@ -9,8 +9,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/store/journal"
 	"github.com/estorajed/estorajed/internal/store/keyfile"
 	"github.com/estorajed/estorajed/internal/store/vfs"

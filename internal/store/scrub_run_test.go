@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 

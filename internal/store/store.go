@@ -44,8 +44,8 @@ import (
 
 	"github.com/maypok86/otter/v2"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/store/disktest"
 )
 

@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/cas"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A write with ?ID= saves a Terraform state, and the lock at KEY.lock fences it. The write reads the state, then the

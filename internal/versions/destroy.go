@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/cas"
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // markerTTLMin is how long a marker stays at least. It must outlast each write that has read the value.

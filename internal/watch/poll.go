@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // dueIntervalMin is the least time between reads of a key that outlives its deadline, as it may while clocks differ.

@@ -18,8 +18,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 
 // Config configures an Inviter. All fields are required.

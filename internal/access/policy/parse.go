@@ -13,7 +13,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/base/textfile"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // Parse reads a policy, however an editor or a YAML library has saved it. It refuses what YAML reads otherwise than a

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // The limits of a policy.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // A Record is one version of a cluster's policy, as etcd, the peers and the data directory have it. The zero value

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // A Token is an entry of the token file: the hash of a secret, and the permissions that the secret grants.

@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
 )
 
 // A run is a B+ tree that is written once, from the leaves up. A reader holds one block for each level, so its memory

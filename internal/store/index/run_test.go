@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/model/inventory"
 )
 
 // loadAll reads every entry of an index that ends at segment 1.

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A Kind says what an entry changes. The numbers are part of the on-disk format. Do not reuse 7: it belongs to an

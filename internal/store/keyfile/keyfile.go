@@ -10,8 +10,8 @@ import (
 	"io"
 	"strconv"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // BlockSize is how many bytes of a value one checksum covers.

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 func stampOf(n uint64) register.Stamp { return register.Stamp{Time: register.Time(n), Node: 3} }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 func TestCommandsKnowDeadlines(t *testing.T) {

@@ -3,7 +3,7 @@ package acceptance
 import (
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 

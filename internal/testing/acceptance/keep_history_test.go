@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 

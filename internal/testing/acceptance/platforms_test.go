@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // TestPlatformsShareClusterAndData runs the usual build and those named in $OTHER_BUILDS as one cluster. Then each node

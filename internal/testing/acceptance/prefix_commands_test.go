@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 

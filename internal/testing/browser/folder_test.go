@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 func TestFolderIsCountedAndDeleted(t *testing.T) {

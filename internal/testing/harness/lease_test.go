@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 func TestHoldersMustFollowTheirTokens(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // A faultyStore is an in-memory store in which a test can drop or corrupt values.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // An absence says how a node goes away and comes back.

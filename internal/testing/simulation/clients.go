@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // runClient runs a client's remaining operations, one after the other.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // This file checks that the cluster converges after the faults. Scrubs (checks of all key files) and repairs continue

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // An assignmentID identifies an assignment: one attempt to put a coordinator in charge of a write. The coordinator acts

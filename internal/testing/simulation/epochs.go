@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // The ring's table says which nodes hold which partition. Its version number is called the epoch. Each partition also

@@ -3,7 +3,7 @@ package simulation
 import (
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A fault is a kind of failure that a run injects and counts.

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/repair"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // This file simulates partition moves. ring.Advance computes each new ring table, and repair.Verification decides when

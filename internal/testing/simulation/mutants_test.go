@@ -34,17 +34,17 @@ func oneChange(file, before, after string) []mutation.Change {
 }
 
 const (
-	requestFile    = "register/request.go"
-	acceptorFile   = "register/acceptor.go"
-	operationFile  = "register/operation.go"
-	writeFile      = "register/write.go"
-	foldFile       = "register/fold.go"
-	readFile       = "register/read.go"
-	tallyFile      = "register/tally.go"
-	delegationFile = "register/delegation.go"
-	surveyFile     = "register/survey.go"
-	proofFile      = "register/proof.go"
-	mendFile       = "register/mend.go"
+	requestFile    = "model/register/request.go"
+	acceptorFile   = "model/register/acceptor.go"
+	operationFile  = "model/register/operation.go"
+	writeFile      = "model/register/write.go"
+	foldFile       = "model/register/fold.go"
+	readFile       = "model/register/read.go"
+	tallyFile      = "model/register/tally.go"
+	delegationFile = "model/register/delegation.go"
+	surveyFile     = "model/register/survey.go"
+	proofFile      = "model/register/proof.go"
+	mendFile       = "model/register/mend.go"
 	suspectsFile   = "store/trust.go"
 	keyUnionFile   = "repair/key_union.go"
 	leafFile       = "repair/leaf.go"
@@ -70,7 +70,7 @@ const (
 //   - A blind write replaces a state that cannot be read because too many copies are damaged.
 //   - To clear a leaf is to stop treating it as suspect.
 var mutants = []mutant{
-	{name: "majOff", desc: "a quorum needs one node less than a majority", changes: oneChange("ring/quorum.go", "quorum := nodes/2 + 1", "quorum := max(1, nodes/2)"), profile: "", seeds: 100},
+	{name: "majOff", desc: "a quorum needs one node less than a majority", changes: oneChange("model/ring/quorum.go", "quorum := nodes/2 + 1", "quorum := max(1, nodes/2)"), profile: "", seeds: 100},
 	{name: "visibleEarly", desc: "an accept is acknowledged before it is on stable storage", changes: oneChange("store/commit.go", "err = f.Sync()\n", "err = nil\n"), profile: "", seeds: 50},
 	{
 		name: "prepareNoWait", desc: "a prepare does not wait for an accept that is being made durable",
@@ -82,7 +82,7 @@ var mutants = []mutant{
 	{name: "lateAnswers", desc: "a coordinator treats answers to an earlier round as answers to the current round", changes: oneChange(operationFile, "if o.stage == decided || round != o.phaseID || o.tally.seen(from) {\n		return\n	}\n	switch", "if o.stage == decided || o.tally.seen(from) {\n		return\n	}\n	switch"), profile: "slow disks", seeds: 50},
 	{name: "retryTwice", desc: "a retry evaluates the change again without looking for an earlier attempt", changes: oneChange(writeFile, "version, notApplied := o.resolveEarlierAttempts(newest, floor)", "version, notApplied := Stamp{}, true"), profile: "takeover", seeds: 50},
 	{name: "takerFresh", desc: "a replacement coordinator evaluates the change without looking for an earlier attempt", changes: oneChange(writeFile, "tried, noRecord := o.attempts.sent, newest.Ballot.IsZero()", "tried, noRecord := o.attempts.sent, newest.Ballot.IsZero()\n	if o.task.assignment.SentBefore && !tried {\n		return Stamp{}, true\n	}"), profile: "takeover", seeds: 50},
-	{name: "takerRefuses", desc: "a replacement coordinator rejects a write as if no earlier coordinator had sent an accept", changes: oneChange(writeFile, "sent, noRecord := o.anySent(),", "sent, noRecord := o.attempts.sent,"), pkg: "register", test: "TestTakeoverAssumesAnEarlierAccept"},
+	{name: "takerRefuses", desc: "a replacement coordinator rejects a write as if no earlier coordinator had sent an accept", changes: oneChange(writeFile, "sent, noRecord := o.anySent(),", "sent, noRecord := o.attempts.sent,"), pkg: "model/register", test: "TestTakeoverAssumesAnEarlierAccept"},
 	{name: "historyNoOp", desc: "a write does not search the record's history for its own earlier attempt", changes: oneChange(writeFile, "if history[i].Operation == o.task.assignment.Operation {", "if false {"), profile: "takeover", seeds: 50},
 	{name: "firstAnswer", desc: "the entry node treats a replaced coordinator's rejection as final", changes: oneChange(delegationFile, "case r.isDefinite() && (current || r.Changed):", "case r.isDefinite():"), profile: "takeover", seeds: 200},
 	{name: "lastNotPassed", desc: "the entry node reassigns a write before its clock has passed the previous coordinator's ballot limit", changes: oneChange(delegationFile, "	d.minClock = max(d.minClock, d.lastBallot.Time)\n", ""), profile: "takeover", seeds: 200},
@@ -97,33 +97,33 @@ var mutants = []mutant{
 	{name: "lineageGap", desc: "a gap in the lineage counts as proof that a write was not applied", changes: oneChange(writeFile, "Less(oldest.Version) {\n			return nil, false", "Less(oldest.Version) {\n			return nil, true"), profile: "takeover", seeds: 2000},
 	{name: "noLineage", desc: "a coordinator remembers no lineage", changes: oneChange("coordinator/coordinator.go", "c.lineage.Note(&chosen)", "_ = chosen"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
 	{name: "optimisticDuels", desc: "an optimistic write continues after its first round", changes: oneChange(operationFile, "if o.task.assignment.Optimistic {", "if false {"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
-	{name: "foldAnyVersion", desc: "a fold does not check the order of its versions", changes: oneChange(foldFile, " || !f.versionsAscend(highest(newest.Ballot, floor))", ""), pkg: "register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
-	{name: "foldTooMany", desc: "a fold takes more writes than the history can name", changes: oneChange(foldFile, "const FoldMax = HistoryDepth", "const FoldMax = HistoryDepth + 2"), pkg: "register", test: "TestFoldStoresTheLastStateAndNamesTheOthers"},
+	{name: "foldAnyVersion", desc: "a fold does not check the order of its versions", changes: oneChange(foldFile, " || !f.versionsAscend(highest(newest.Ballot, floor))", ""), pkg: "model/register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
+	{name: "foldTooMany", desc: "a fold takes more writes than the history can name", changes: oneChange(foldFile, "const FoldMax = HistoryDepth", "const FoldMax = HistoryDepth + 2"), pkg: "model/register", test: "TestFoldStoresTheLastStateAndNamesTheOthers"},
 	{name: "foldNoHistory", desc: "a fold leaves its earlier writes out of the history", changes: oneChange(foldFile, "state.successorHistory(floor)", "newest.successorHistory(floor)"), profile: "hot key", seeds: 1000},
 	{name: "foldOnBase", desc: "a fold judges all conditions on the state before the round", changes: oneChange(foldFile, "Holds(&state)", "Holds(newest)"), profile: "hot key", seeds: 1000},
 	{name: "foldEarlyRefusal", desc: "a folded write is refused although the round has failed", changes: oneChange(foldFile, "\t\tif succeeded {", "\t\tif succeeded || w.result.err != nil {"), profile: "hot key", seeds: 1000},
-	{name: "foldHighestLimit", desc: "a fold obeys the highest ballot limit instead of the lowest", changes: oneChange(foldFile, "limit.Less(a.MaxBallot)", "a.MaxBallot.Less(limit)"), pkg: "register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
+	{name: "foldHighestLimit", desc: "a fold obeys the highest ballot limit instead of the lowest", changes: oneChange(foldFile, "limit.Less(a.MaxBallot)", "a.MaxBallot.Less(limit)"), pkg: "model/register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
 	{name: "foldSentBefore", desc: "a fold takes a write that may have been applied", changes: oneChange(foldFile, " && !o.Assignment.SentBefore", ""), profile: "hot key", seeds: 3000},
-	{name: "foldStaged", desc: "a fold takes a staged value", changes: oneChange(foldFile, " && o.Value.Stage.IsZero()", ""), pkg: "register", test: "TestOnlyFreshShortWritesAreFolded"},
-	{name: "foldDamaged", desc: "a fold builds on a quorum that needs a damaged copy", changes: oneChange(foldFile, "o.tally.votes.Verdict() != ring.Won", "o.tally.verdict() != ring.Won"), pkg: "register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
-	{name: "foldRetries", desc: "a fold runs a second round", changes: oneChange(foldFile, "Assignment{Optimistic: true}", "Assignment{}"), pkg: "register", test: "TestWritesOfAFailedFoldAreAppliedOnce"},
+	{name: "foldStaged", desc: "a fold takes a staged value", changes: oneChange(foldFile, " && o.Value.Stage.IsZero()", ""), pkg: "model/register", test: "TestOnlyFreshShortWritesAreFolded"},
+	{name: "foldDamaged", desc: "a fold builds on a quorum that needs a damaged copy", changes: oneChange(foldFile, "o.tally.votes.Verdict() != ring.Won", "o.tally.verdict() != ring.Won"), pkg: "model/register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
+	{name: "foldRetries", desc: "a fold runs a second round", changes: oneChange(foldFile, "Assignment{Optimistic: true}", "Assignment{}"), pkg: "model/register", test: "TestWritesOfAFailedFoldAreAppliedOnce"},
 	{name: "foldForgetsSent", desc: "the writes of a failed fold forget that they were proposed", changes: oneChange(foldFile, "if f.op.Sent() && w.result.changed {", "if false {"), profile: "hot key", seeds: 1000},
 	{name: "foldCancelled", desc: "a folded write can be cancelled", changes: oneChange("coordinator/turns.go", "\t\treturn false\n\t}\n\ti :=", "\t\treturn true\n\t}\n\ti :="), pkg: "coordinator", test: "TestFoldedWriteCannotBeCancelled"},
 	{name: "foldNoLineage", desc: "the lineage does not note a failed fold", changes: oneChange(foldFile, "\tif !f.op.Sent() {", "\tif !f.op.Sent() || f.op.result.err != nil {"), pkg: "coordinator", test: "TestFailedFoldLeavesNoOutcomeUnknown"},
-	{name: "foldInDuel", desc: "a coordinator folds while another one writes the key", changes: oneChange(foldFile, " || !writtenOnlyBy(o.rounds.ballot.Node, newest)", ""), pkg: "register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
-	{name: "createdForgotten", desc: "the entry node forgets that its proposal created the key", changes: oneChange(delegationFile, "d.optimisticOutcome = r.Outcome", "_ = r"), pkg: "register", test: "TestCompletedProposalStillReportsCreation"},
+	{name: "foldInDuel", desc: "a coordinator folds while another one writes the key", changes: oneChange(foldFile, " || !writtenOnlyBy(o.rounds.ballot.Node, newest)", ""), pkg: "model/register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
+	{name: "createdForgotten", desc: "the entry node forgets that its proposal created the key", changes: oneChange(delegationFile, "d.optimisticOutcome = r.Outcome", "_ = r"), pkg: "model/register", test: "TestCompletedProposalStillReportsCreation"},
 	{name: "gaveUpForgets", desc: "a delegation that gives up reports that nothing was written", changes: oneChange(delegationFile, "d.sent && !unknown {", "d.sent && unknown {"), profile: "takeover", seeds: 50},
 	{name: "refuseUnchosen", desc: "a write is rejected because of a state that is not chosen", changes: oneChange(writeFile, "case !sent && (noRecord || o.tally.isKnownChosen(newest)):", "case true || sent:"), profile: "put if absent", seeds: 200},
 	{name: "refuseMixed", desc: "a write is rejected because answers with an older state are taken as proof that the newest state is chosen", changes: oneChange(tallyFile, "return t.responses[i].Record.Ballot == newest.Ballot\n", "return true\n"), profile: "takeover", seeds: 8000},
 	{name: "appliedUnsettled", desc: "a write reports success after finding itself in the history of a state that is not known to be chosen", changes: oneChange(writeFile, "case applied != nil && o.tally.isKnownChosen(newest):", "case applied != nil:"), profile: "takeover", seeds: 100},
 	{name: "readMax", desc: "a read returns the newest state without settling it", changes: oneChange(readFile, "	o.stage = idle\n	o.failedLooks++", "	newest, _ := o.tally.newest()\n	o.finish(result{record: newest})\n	return\n	o.failedLooks++"), profile: "slow disks", seeds: 50},
-	{name: "clockForgets", desc: "the clock of a restarted node starts below its ceiling", changes: oneChange("register/clock.go", "Clock{node: node, last: ceiling}", "Clock{node: node, last: 0 * ceiling}"), pkg: "register", test: "TestClockBeginsAtTheCeiling"},
+	{name: "clockForgets", desc: "the clock of a restarted node starts below its ceiling", changes: oneChange("model/register/clock.go", "Clock{node: node, last: ceiling}", "Clock{node: node, last: 0 * ceiling}"), pkg: "model/register", test: "TestClockBeginsAtTheCeiling"},
 	{name: "noEpoch", desc: "a replica serves a request from an older epoch", changes: []mutation.Change{
 		{File: "replica/replica.go", Old: "m.Epoch != localEpoch {", New: "m.Epoch > localEpoch {"},
 		{File: "replica/replica.go", Old: "localEpoch != m.Epoch {", New: "false {"},
 	}, pkg: "replica", test: "TestOlderEpochIsRefused"},
 	{name: "answersAcross", desc: "a request that waited is answered although the key's replicas have changed meanwhile", changes: oneChange("replica/replica.go", "localEpoch != m.Epoch {", "false {"), pkg: "replica", test: "TestRequestIsStaleIfEpochChangesMeanwhile"},
-	{name: "staleEndsRound", desc: "a single replica with an outdated ring table makes every round fail", changes: oneChange(operationFile, "case answer.Reply == Stale && answer.Epoch < o.tally.set.Epoch:", "case false:"), pkg: "register", test: "TestReplicaWithAnOlderRingTableEndsNoRound"},
+	{name: "staleEndsRound", desc: "a single replica with an outdated ring table makes every round fail", changes: oneChange(operationFile, "case answer.Reply == Stale && answer.Epoch < o.tally.set.Epoch:", "case false:"), pkg: "model/register", test: "TestReplicaWithAnOlderRingTableEndsNoRound"},
 	{name: "onlyCopyAcross", desc: "a key's only replica returns its local copy although replicas were added during the read", changes: oneChange("coordinator/read.go", "current.Epoch == set.Epoch", "current.Epoch >= set.Epoch"), pkg: "coordinator", test: "TestReadUsesReplicasOfItsEpoch"},
 	{name: "learnUnchosen", desc: "a state that is not known to be chosen is sent to replicas as chosen", changes: oneChange(surveyFile, "if s.quorumHolds(newest.Ballot) {", "if true {"), profile: "repair", seeds: 400},
 	{name: "learnNoFloor", desc: "a replica stores the result of a survey that started below the replica's floor", changes: oneChange(requestFile, "if q.Message.Evidence < q.acceptor.floor {", "if false {"), profile: "purge", seeds: 400},
@@ -141,7 +141,7 @@ var mutants = []mutant{
 			{File: surveyFile, Old: "if r := &s.responses[i].Record; r.Kind != Tombstone || r.Ballot != tombstone.Ballot {", New: "if r := &s.responses[i].Record; r.Kind != Tombstone || !s.Complete() && s.began <= r.Ballot.Time.Add(240*3600*1e9) {"},
 		}, test: "TestDeletedKeysStayDeletedAfterAYearsAbsence",
 	},
-	{name: "purgeEarlyP", desc: "a purge waits only for the floor to pass the survey's start time, not the replicas' reported clocks", changes: oneChange(surveyFile, "Evidence: max(s.maxClock, tombstone.Ballot.Time)})", "Evidence: s.began})"), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
+	{name: "purgeEarlyP", desc: "a purge waits only for the floor to pass the survey's start time, not the replicas' reported clocks", changes: oneChange(surveyFile, "Evidence: max(s.maxClock, tombstone.Ballot.Time)})", "Evidence: s.began})"), pkg: "model/register", test: "TestSurveyProvesTombstoneHeldByAll"},
 	{name: "purgeUntold", desc: "a purge waits only for the floor to pass the tombstone's ballot, not the replicas' reported clocks", changes: oneChange(surveyFile, "Evidence: max(s.maxClock, tombstone.Ballot.Time)})", "Evidence: tombstone.Ballot.Time})"), profile: "purge", seeds: 4000},
 	{name: "purgeNoFloor", desc: "a tombstone is purged regardless of the floor", changes: oneChange(proofFile, "return p.provenAt < floor", "return true"), profile: "purge", seeds: 400},
 	{name: "noneNoFloor1", desc: "a write treats 'no record' as version zero, ignoring that versions up to the floor may have been purged", changes: oneChange(writeFile, "		maxVersion = floor // purged records lay at or below the floor\n", "		maxVersion = Stamp{}\n"), profile: "purge", seeds: 1000},
@@ -163,7 +163,7 @@ var mutants = []mutant{
 	{name: "blindTwice", desc: "a write is applied again although the unreadable state may be its own earlier attempt", changes: oneChange(writeFile, "if o.anySent() && !lostBound.Less(o.minVersion()) {", "if false {"), profile: "majority damage", seeds: 400},
 	{name: "blindTaker", desc: "a replacement coordinator applies a write although the unreadable state may be an earlier coordinator's attempt", changes: oneChange(writeFile, "if o.anySent() && !lostBound.Less(o.minVersion()) {", "if o.attempts.sent && !lostBound.Less(o.minVersion()) {"), profile: "majority damage", seeds: 400},
 	{name: "blindSettles", desc: "the newest readable state is settled although an unreadable one may be newer", changes: oneChange(writeFile, "if o.tally.votes.Verdict() != ring.Won && !o.tally.lostBound.Less(newest.Ballot) {", "if o.tally.votes.Verdict() != ring.Won && newest.Ballot.IsZero() {"), profile: "majority damage", seeds: 400},
-	{name: "blindExact", desc: "a blind write reports that there was no value before", changes: oneChange(writeFile, "o.proposeChange(&o.tally.noRecord, lostBound, Stamp{}, true)", "o.proposeChange(&o.tally.noRecord, lostBound, Stamp{}, false)"), pkg: "register", test: "TestBlindWriteReplacesDamagedCopies"},
+	{name: "blindExact", desc: "a blind write reports that there was no value before", changes: oneChange(writeFile, "o.proposeChange(&o.tally.noRecord, lostBound, Stamp{}, true)", "o.proposeChange(&o.tally.noRecord, lostBound, Stamp{}, false)"), pkg: "model/register", test: "TestBlindWriteReplacesDamagedCopies"},
 	{name: "damagedFromOne", desc: "a damaged copy is repaired from a single other copy", changes: oneChange(operationFile, "set = set.Without(o.task.damagedNode)\n", "set = set.Without(o.task.damagedNode)\n		set.Current = set.Current[:min(1, len(set.Current))]\n"), profile: "mend", seeds: 400},
 	{name: "damagedByRead", desc: "a damaged copy is repaired by reading the other copies without a Paxos round", changes: []mutation.Change{
 		{File: mendFile, Old: "return &Operation{task: task{damagedNode: self}}", New: "return &Operation{task: task{damagedNode: self}, lookNext: true}"},
@@ -174,11 +174,11 @@ var mutants = []mutant{
 	{name: "wipedReturns", desc: "a node rejoins with an empty or an older disk", changes: oneChange("testing/simulation/amnesia.go", "if n.diskIncarnation >= n.incarnation {", "if true {"), profile: "amnesia", seeds: 50},
 	{name: "wipedUnnoticed", desc: "an etcd voter is allowed to rejoin with an empty data directory", changes: oneChange("cluster/bootstrap.go", "if slices.Contains(addrs, findByName(voters, c.Name).address()) && len(m.ClientURLs) > 0 {", "if false {"), pkg: "cluster", test: "TestAnswersOfOtherVotersDecideBootstrap"},
 	{name: "olderUnnoticed", desc: "a node's journal position is not checked against the position that its peers last saw", changes: oneChange("peer/progress.go", "case k.LSN > p.LSN:", "case false:"), pkg: "peer", test: "TestOutdatedDirectoryIsDetected"},
-	{name: "purgeInTransfer", desc: "a tombstone is proven while its partition moves", changes: oneChange(surveyFile, "if len(s.set.Next) > 0 || len(s.responses)", "if len(s.responses)"), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
-	{name: "purgeWriteInFlight", desc: "a tombstone is purged while a write of its key is being made durable", changes: oneChange(requestFile, "if ks.locked {\n", "if ks.locked && q.Message.Phase != Unlink {\n"), pkg: "register", test: "TestPurgeWaitsForPendingWrite"},
-	{name: "provenKept", desc: "a tombstone that was proven in one epoch is still treated as proven in another", changes: oneChange(proofFile, " && p.epoch == epoch", ""), pkg: "register", test: "TestProofCountsOnlyInItsEpoch"},
-	{name: "evidenceForgotten", desc: "after a restart, a replica's clock may be below the start time of a survey that it has answered", changes: oneChange(requestFile, "q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):", "false:"), pkg: "register", test: "TestEvidenceMustLieBelowCeiling"},
-	{name: "damagedNoFloor", desc: "a replica does not raise its floor when it replaces a damaged copy with 'no record'", changes: oneChange(mendFile, "		q.acceptor.RaiseFloor(q.Message.Evidence)\n", ""), pkg: "register", test: "TestMendWithoutRecordRaisesFloor"},
+	{name: "purgeInTransfer", desc: "a tombstone is proven while its partition moves", changes: oneChange(surveyFile, "if len(s.set.Next) > 0 || len(s.responses)", "if len(s.responses)"), pkg: "model/register", test: "TestSurveyProvesTombstoneHeldByAll"},
+	{name: "purgeWriteInFlight", desc: "a tombstone is purged while a write of its key is being made durable", changes: oneChange(requestFile, "if ks.locked {\n", "if ks.locked && q.Message.Phase != Unlink {\n"), pkg: "model/register", test: "TestPurgeWaitsForPendingWrite"},
+	{name: "provenKept", desc: "a tombstone that was proven in one epoch is still treated as proven in another", changes: oneChange(proofFile, " && p.epoch == epoch", ""), pkg: "model/register", test: "TestProofCountsOnlyInItsEpoch"},
+	{name: "evidenceForgotten", desc: "after a restart, a replica's clock may be below the start time of a survey that it has answered", changes: oneChange(requestFile, "q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):", "false:"), pkg: "model/register", test: "TestEvidenceMustLieBelowCeiling"},
+	{name: "damagedNoFloor", desc: "a replica does not raise its floor when it replaces a damaged copy with 'no record'", changes: oneChange(mendFile, "		q.acceptor.RaiseFloor(q.Message.Evidence)\n", ""), pkg: "model/register", test: "TestMendWithoutRecordRaisesFloor"},
 	{name: "clearedAtOnce", desc: "leaf repair lists the keys as soon as the leaf is suspect, without waiting for writes in flight", changes: oneChange("store/config.go", "cmp.Or(c.RepairDelay, suspectRepairDelay)", "0"), profile: "first writes", seeds: 2000},
 	{name: "clearedByOne", desc: "a leaf is cleared although only one other replica has listed its keys", changes: oneChange(keyUnionFile, "votes: others.Votes()", "votes: ring.Set{Current: others.Current[:min(1, len(others.Current))]}.Votes()"), profile: "scrub", seeds: 2000},
 	{name: "clearedUnmended", desc: "leaf repair skips keys that are missing from the local key listing", changes: oneChange(keyUnionFile, "	for _, entry := range e.List {", "	for _, entry := range e.List {\n		if from != u.self {\n			continue\n		}"), profile: "scrub", seeds: 400},
@@ -202,17 +202,17 @@ var mutants = []mutant{
 	{name: "digestsAnyEpoch", desc: "digests are compared regardless of the epoch", changes: oneChange("repair/answer.go", "		if !t.UnchangedSince(part, i.Epoch) {\n			return inventory.Digests", "		if false {\n			return inventory.Digests"), pkg: "repair", test: "TestAnswersAreOnlyForTheSameSets"},
 	{name: "firstReleaseComplete", desc: "a node considers itself caught up with a peer that may still acknowledge writes from an earlier epoch", changes: oneChange("repair/round.go", "	if floor == 0 {", "	if false {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
 	{name: "anyEpoch", desc: "a replica answers regardless of the epoch", changes: oneChange(simReplicaFile, "if epoch == have {", "if have > 0 {"), profile: "moves", seeds: 2000},
-	{name: "jointReadsNext", desc: "while a partition moves, a majority of the next set is enough", changes: oneChange("ring/quorum.go", "return min(currentVerdict, nextVerdict)", "return nextVerdict"), profile: "moves", seeds: 2000},
-	{name: "jointReadsCurrent", desc: "while a partition moves, a majority of the current set is enough", changes: oneChange("ring/quorum.go", "return min(currentVerdict, nextVerdict)", "return currentVerdict"), profile: "moves on slow disks", seeds: 2000},
-	{name: "joinerKeeps", desc: "a node that joins keeps the copies that it had before", changes: oneChange("ring/advance.go", "return slices.Contains(s.Next, node) && !slices.Contains(s.Current, node)", "return false"), profile: "there and back", seeds: 2000},
+	{name: "jointReadsNext", desc: "while a partition moves, a majority of the next set is enough", changes: oneChange("model/ring/quorum.go", "return min(currentVerdict, nextVerdict)", "return nextVerdict"), profile: "moves", seeds: 2000},
+	{name: "jointReadsCurrent", desc: "while a partition moves, a majority of the current set is enough", changes: oneChange("model/ring/quorum.go", "return min(currentVerdict, nextVerdict)", "return currentVerdict"), profile: "moves on slow disks", seeds: 2000},
+	{name: "joinerKeeps", desc: "a node that joins keeps the copies that it had before", changes: oneChange("model/ring/advance.go", "return slices.Contains(s.Next, node) && !slices.Contains(s.Current, node)", "return false"), profile: "there and back", seeds: 2000},
 	{name: "cellsKept", desc: "the acceptor remembers records that were discarded", changes: oneChange(acceptorFile, "		if discarded(k) {\n			ks.accepted", "		if false {\n			ks.accepted"), profile: "moves", seeds: 2000},
 	{name: "putAnyGeneration", desc: "a record that was accepted before its partition was discarded is still stored afterwards", changes: oneChange("store/write.go", " && it.epoch < uint64(s.m.gens[it.Part]) {", " && false {"), profile: "moves and purges", seeds: 2000},
 	{name: "compareOne", desc: "a node considers itself caught up after comparing its copies with one replica instead of a majority", changes: oneChange(verifyFile, "return len(m.compared) > len(m.current)/2", "return len(m.compared) > 0"), profile: "moves", seeds: 2000},
-	{name: "coveredOne", desc: "a move finishes when the caught-up nodes are one short of a majority of the next replica set", changes: oneChange("ring/advance.go", "return joined+stayed >= len(s.Next)/2+1", "return joined+stayed >= len(s.Next)/2"), profile: "moves", seeds: 2000},
-	{name: "shrinkUnverified", desc: "every node that stays in the replica set is assumed to have caught up", changes: oneChange("ring/advance.go", "		case !complete(node):\n", "		case !complete(node) && !slices.Contains(s.Current, node):\n"), profile: "one, two, three", seeds: 2000},
-	{name: "commitUnseen", desc: "a move finishes although a joining node has not discarded its old copies", changes: oneChange("ring/advance.go", "		if !reported {\n			return false\n		}", "		_ = reported"), pkg: "ring", test: "TestMoveWaitsUntilJoinerHasDiscarded"},
+	{name: "coveredOne", desc: "a move finishes when the caught-up nodes are one short of a majority of the next replica set", changes: oneChange("model/ring/advance.go", "return joined+stayed >= len(s.Next)/2+1", "return joined+stayed >= len(s.Next)/2"), profile: "moves", seeds: 2000},
+	{name: "shrinkUnverified", desc: "every node that stays in the replica set is assumed to have caught up", changes: oneChange("model/ring/advance.go", "		case !complete(node):\n", "		case !complete(node) && !slices.Contains(s.Current, node):\n"), profile: "one, two, three", seeds: 2000},
+	{name: "commitUnseen", desc: "a move finishes although a joining node has not discarded its old copies", changes: oneChange("model/ring/advance.go", "		if !reported {\n			return false\n		}", "		_ = reported"), pkg: "model/ring", test: "TestMoveWaitsUntilJoinerHasDiscarded"},
 	{name: "floorNotTaken", desc: "a node that joins does not raise its floor to that of the other replicas", changes: oneChange("repair/fill.go", "r.config.Clock.RaiseFloor(ctx, floor); err != nil {", "error(nil); floor < 0 {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
-	{name: "purgeWhileMoving", desc: "tombstones are purged while their partition moves", changes: oneChange(surveyFile, "len(s.set.Next) > 0 || ", ""), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
+	{name: "purgeWhileMoving", desc: "tombstones are purged while their partition moves", changes: oneChange(surveyFile, "len(s.set.Next) > 0 || ", ""), pkg: "model/register", test: "TestSurveyProvesTombstoneHeldByAll"},
 	{name: "releaseAtJoint", desc: "a node that leaves discards its copies before the next set takes over", changes: oneChange(simMovesFile, "if !s.Holds(n.id) && n.store", "if (!s.Holds(n.id) || len(s.Next) > 0 && !slices.Contains(s.Next, n.id)) && n.store"), profile: "moves", seeds: 2000},
 	{name: "publishBlind", desc: "a table is published although its predecessor is no longer the newest table", changes: oneChange(simMovesFile, "next == current || w.newestTable() != current {", "next == current {\n			_ = current"), profile: "moves", seeds: 2000},
 	{name: "failedComplete", desc: "a node considers itself caught up although the repair of some keys has failed", changes: oneChange("repair/round.go", "c.incomplete[c.partOf[i]] = true", "_ = c.partOf[i]"), pkg: "repair", test: "TestPartitionWithMissingKeysIsNotComplete"},

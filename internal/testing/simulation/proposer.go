@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // operationTimeout is how long a coordinator works on an operation, as in package coordinator.

@@ -3,7 +3,7 @@ package simulation
 import (
 	"errors"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // This file purges tombstones that all replicas are known to hold. It also mends (replaces) damaged copies. The code

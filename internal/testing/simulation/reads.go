@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // Limits of reads, as in package coordinator.

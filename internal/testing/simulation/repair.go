@@ -3,9 +3,9 @@ package simulation
 import (
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/repair"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // This file executes the decisions of package repair. It brings copies up to date, and purges tombstones that all

@@ -5,8 +5,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // This file drives a node's acceptor. It stands in for the goroutines of package replica and the messages of package

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // The keys of the script, named after what happens to them during the year that one node is away.

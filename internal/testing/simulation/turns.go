@@ -3,7 +3,7 @@ package simulation
 import (
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A turn is a coordinator's lock on a key that it is writing, with the queue of writes that wait for the lock.

@@ -9,9 +9,9 @@ import (
 	"github.com/estorajed/estorajed/internal/access/token"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // This file holds what requests get against "When nodes are down or cut off" in policy.md, and against not-promised.md.

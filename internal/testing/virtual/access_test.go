@@ -15,10 +15,10 @@ import (
 	"github.com/estorajed/estorajed/internal/access/token"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // TestAccess checks what the manual promises of the policy, of invitations and of old disk images.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/base/valueio"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // chunkSize is the size of one chunk of a streamed value, in bytes.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/inventory"
+	"github.com/estorajed/estorajed/internal/model/key"
 )
 
 // Time limits for the cluster to converge after the faults.

@@ -86,7 +86,7 @@ var keeperMutants = []mutant{
 
 // undoMutants are for TestUndo.
 var undoMutants = []mutant{
-	{"a date is taken from the ballot", oneChange("register/date.go", "	now, ok := o.calendar()\n", "	now, ok := r.Version.Time.Wall(), true\n")},
+	{"a date is taken from the ballot", oneChange("model/register/date.go", "	now, ok := o.calendar()\n", "	now, ok := r.Version.Time.Wall(), true\n")},
 	{"a date is taken from the node's own clock", oneChange("expiry/clock.go", "case now.Sub(own).Abs() > rightWithin:", "case now.IsZero():")},
 	{"a copy replaces a destroy's marker", oneChange(keeperFile, "case found.Destroyed, readAt", "case !found.Destroyed && readAt")},
 	{"a restore takes a held lease", oneChange("api/restore.go", ", versions.IsHeldLease(&current):", ":")},

@@ -3,7 +3,7 @@ package virtual
 import (
 	"time"
 
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/rules"
 	"github.com/estorajed/estorajed/internal/testing/history"
 )
 

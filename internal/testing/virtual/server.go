@@ -11,11 +11,11 @@ import (
 	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/chain"
 	"github.com/estorajed/estorajed/internal/expiry"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/retention"
+	"github.com/estorajed/estorajed/internal/model/rules"
 	"github.com/estorajed/estorajed/internal/quota"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/retention"
-	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // buildChain stacks the rules of a write on the coordinator, as package node does.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	httpclient "github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/quota"
 )
 

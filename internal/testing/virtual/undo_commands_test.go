@@ -12,8 +12,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/estorajed/estorajed/internal/archive"
-	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	httpclient "github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/tarfile"
 )
 
 // A job is one run of a command: a restore to a time, or an import.

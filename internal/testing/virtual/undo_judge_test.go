@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // tolerance is how exact the manual says that dates are.

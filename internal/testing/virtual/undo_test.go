@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	httpclient "github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
 // TestUndo races all that changes keys under -keep and a quota, through the HTTP API and the commands' code. Nodes

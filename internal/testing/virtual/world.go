@@ -12,9 +12,9 @@ import (
 	"github.com/anishathalye/porcupine"
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 const partitions = 4

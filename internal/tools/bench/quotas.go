@@ -11,7 +11,7 @@ import (
 	"net/http"
 
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/quota"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 
 // scrapeMetric scrapes a server and returns the sum of all series that have the given name and label. The label is

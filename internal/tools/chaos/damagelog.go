@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/model/register"
 )
 
 // A damageLog records which key files this tool has damaged so far. A key file is a node's copy of one key.
