@@ -14,8 +14,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/model/tarfile"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // lostAndFound is the folder that an empty ext4 file system has.

@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // rescue is the last resort after etcd has permanently lost its majority. It creates a new etcd cluster on a surviving

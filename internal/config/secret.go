@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // applySecret sets what -secret implies: the settings that init writes.

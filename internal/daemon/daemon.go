@@ -22,10 +22,10 @@ import (
 	"github.com/estorajed/estorajed/internal/bugreport"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/node"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // A UsageError means that the settings or the files are wrong, and that nothing was started.

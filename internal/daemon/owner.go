@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/base/textfile"
 
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // An Owner is the user who owns a data directory that root works in. Root must leave no files there that this user's

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/access/secret"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // ReadSecret reads the file of -secret.

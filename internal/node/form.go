@@ -9,7 +9,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // loadStoredView loads the view from the data directory: the cluster's settings, members and ring table. It returns nil

@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // Rescue recovers a cluster whose etcd has permanently lost its majority, or is damaged. It removes the

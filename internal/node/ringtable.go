@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // The ring table may change at any time. etcd reports each change, and so do other nodes: every message and every

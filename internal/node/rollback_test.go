@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 func TestOlderCopyOfDirectoryIsRefused(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/usage"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // usageSamples holds the samples of the nodes that have answered, and the names of the others.

@@ -16,7 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/base/textfile"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/daemon"
-	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // isGiven reports whether a setting comes with the command, as a flag or a variable.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
