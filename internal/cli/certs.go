@@ -11,8 +11,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/daemon"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // defaultCertsFolder is the default output folder of 'estorajed certs'. The -certs flag overrides it.

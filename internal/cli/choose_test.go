@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 func TestCommandGoesOnceToANodeThatIsReady(t *testing.T) {

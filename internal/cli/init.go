@@ -12,11 +12,11 @@ import (
 	"github.com/estorajed/estorajed/internal/daemon/setup"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/rules"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 

@@ -16,6 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/daemon/setup"
 
 	"github.com/estorajed/estorajed/internal/access/invite"
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/config"
@@ -23,7 +24,6 @@ import (
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/overview"
 	"github.com/estorajed/estorajed/internal/model/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // printInvitation prints the line with which one machine joins.

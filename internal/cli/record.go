@@ -10,10 +10,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // record tells the cluster of a backup or a balancer's certificate, so that it watches them.

@@ -12,10 +12,10 @@ import (
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 
 	"github.com/estorajed/estorajed/internal/access/secret"
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/daemon"
 	"github.com/estorajed/estorajed/internal/model/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // writeSecret writes the file of -secret, unless it exists, and prints its line with export.

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/daemon/setup"
-	"github.com/estorajed/estorajed/internal/security"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/config"

@@ -16,6 +16,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/daemon"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/archive"
 	"github.com/estorajed/estorajed/internal/base/textfile"
@@ -23,7 +24,6 @@ import (
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/errcode"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 

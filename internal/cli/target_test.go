@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 func targetOf(t *testing.T, line string) *target {

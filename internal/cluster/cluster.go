@@ -48,9 +48,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // Config is what Start needs. Fields are required unless their comments say otherwise.

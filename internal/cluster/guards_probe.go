@@ -11,8 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // Older releases register no Guards, so this node asks their API as a client without a token would.

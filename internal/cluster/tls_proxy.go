@@ -14,7 +14,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/embed"
 
-	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/access/security"
 )
 
 // With TLS between nodes, etcd listens on two unix sockets. A tlsProxy forwards connections from

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/access/security"
 )
 
 func initialNodes(names string) (list []Initial) {

@@ -6,10 +6,10 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/model/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // A Flag describes one command-line flag. It is one row of the table in FlagGroups. The table drives the parsing of the

@@ -17,6 +17,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/token"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/base/textfile"
 	"github.com/estorajed/estorajed/internal/bugreport"
@@ -24,7 +25,6 @@ import (
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/node"
 	"github.com/estorajed/estorajed/internal/observe"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 

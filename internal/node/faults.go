@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/repair"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // This file gathers the facts from which package health names a half-broken node.

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/estorajed/estorajed/internal/access/invite"
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 func (n *Node) newInviter() *invite.Inviter {

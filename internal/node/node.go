@@ -35,6 +35,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/estorajed/estorajed/internal/access"
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/base/exclusive"
@@ -50,7 +51,6 @@ import (
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/model/rules"
 	"github.com/estorajed/estorajed/internal/observe"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 	"github.com/estorajed/estorajed/internal/store/disk"
 	"github.com/estorajed/estorajed/internal/store/hang"

@@ -8,11 +8,11 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/rollback"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 	"github.com/estorajed/estorajed/internal/store/hang"

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/base/textfile"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // A File is the parsed text.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
-	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 

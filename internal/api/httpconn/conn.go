@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/base/socket"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 const (

@@ -21,8 +21,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/base/stack"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // Config is what a Server is built from. All its functions are required, and may run concurrently.

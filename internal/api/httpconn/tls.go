@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/access/security"
 )
 
 // The type conn wraps a client connection. With HTTP/1.1 over TLS, it does two jobs. It times out a TCP connection that
