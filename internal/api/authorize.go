@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // A grant returns an error unless the client may send the request. It runs before the route's limit and handler, so a

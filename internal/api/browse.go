@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/estorajed/estorajed/internal/api/ui"
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // A browser sees a public folder as a web server would show it. A key at the same path always comes first. All links are

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // serverWithFolders has the keys, of which those in pub/ and empty/ are public. Its lists do not fold keys.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 const lostKeysWarning = "keys may be missing from this list: too many of their replicas have lost files"

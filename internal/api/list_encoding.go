@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // A listEncoding turns the items of one list into its body.

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/tarfile"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // sendArchive sends the listed keys with their values, as a tar file. After an error, the archive lacks its end, and

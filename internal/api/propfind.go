@@ -6,11 +6,11 @@ import (
 	"path"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // PROPFIND (RFC 4918, section 9.1) shows keys as files, and their prefixes up to a slash as folders. A folder exists

@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // list implements Config.List. Its first page is empty, as after a round that met only deleted keys.

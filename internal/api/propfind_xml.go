@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // A client could keep a request open long after its token was revoked. So a change of tokens or rules ends the polls,

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // Clients of S3, WebDAV and the like get far with plain reads and writes. This file refuses their requests that look

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/base/release"
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 	"github.com/estorajed/estorajed/internal/versions"
 )
 

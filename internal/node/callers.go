@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/rollback"
+	"github.com/estorajed/estorajed/internal/replication/rollback"
 )
 
 // A node that is alone in its cluster has nobody to ask whether that is true. This file handles the calls that say no.

@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/replica"
+	"github.com/estorajed/estorajed/internal/replication/replica"
 )
 
 // watchClocks compares this node's clock with those of its peers until ctx ends; see replica.Replica.CompareClocks.

@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/rebalance"
+	"github.com/estorajed/estorajed/internal/replication/rebalance"
 )
 
 func TestDrainRemoveAndWeightRequests(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/repair"
+	"github.com/estorajed/estorajed/internal/replication/repair"
 )
 
 // This file gathers the facts from which package health names a half-broken node.

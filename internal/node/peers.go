@@ -4,15 +4,15 @@ import (
 	"context"
 	"io"
 
-	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/repair"
-	"github.com/estorajed/estorajed/internal/replica"
+	"github.com/estorajed/estorajed/internal/replication/coordinator"
+	"github.com/estorajed/estorajed/internal/replication/repair"
+	"github.com/estorajed/estorajed/internal/replication/replica"
 )
 
 // localHandler implements peer.Local. It uses this node's replica, coordinator and ring table to serve requests from

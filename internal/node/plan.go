@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/rebalance"
-	"github.com/estorajed/estorajed/internal/repair"
+	"github.com/estorajed/estorajed/internal/replication/rebalance"
+	"github.com/estorajed/estorajed/internal/replication/repair"
 )
 
 // Plan is a dry run: it describes the data that a change would move.

@@ -16,7 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/rollback"
+	"github.com/estorajed/estorajed/internal/replication/rollback"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/model/health"
-	"github.com/estorajed/estorajed/internal/rollback"
+	"github.com/estorajed/estorajed/internal/replication/rollback"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 	"github.com/estorajed/estorajed/internal/store/hang"

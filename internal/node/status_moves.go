@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/rebalance"
+	"github.com/estorajed/estorajed/internal/replication/rebalance"
 )
 
 func describeMoves(s *apitypes.Status, status rebalance.Status, name func(ring.NodeID) string) {

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/observe"
-	"github.com/estorajed/estorajed/internal/replica"
-	"github.com/estorajed/estorajed/internal/replica/replicatest"
+	"github.com/estorajed/estorajed/internal/replication/replica"
+	"github.com/estorajed/estorajed/internal/replication/replica/replicatest"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/disktest"
 )

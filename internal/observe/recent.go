@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api"
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // A node keeps its latest requests for /_requests. Each kind has its own limit, so a flood of one hides no other.

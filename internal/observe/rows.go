@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/telemetry"
-	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/model/health"
-	"github.com/estorajed/estorajed/internal/replica"
+	"github.com/estorajed/estorajed/internal/replication/coordinator"
+	"github.com/estorajed/estorajed/internal/replication/replica"
 )
 
 // This file holds rows of the metrics catalogue, grouped by area. The Help and Use texts are written for operators.

@@ -3,7 +3,7 @@ package observe
 import (
 	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/rebalance"
+	"github.com/estorajed/estorajed/internal/replication/rebalance"
 )
 
 // This file holds the rows of the metrics catalogue for members, etcd and moves.

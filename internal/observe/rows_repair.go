@@ -2,7 +2,7 @@ package observe
 
 import (
 	"github.com/estorajed/estorajed/internal/base/telemetry"
-	"github.com/estorajed/estorajed/internal/repair"
+	"github.com/estorajed/estorajed/internal/replication/repair"
 )
 
 func (f *families) repair() []telemetry.Metric {

@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/replica"
+	"github.com/estorajed/estorajed/internal/replication/replica"
 )
 
 // Store returns a wrapper around next that counts, times and traces calls. Spans are named "store <operation>". Head,

@@ -18,7 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/observe"
-	"github.com/estorajed/estorajed/internal/replica"
+	"github.com/estorajed/estorajed/internal/replication/replica"
 	"github.com/estorajed/estorajed/internal/store"
 )
 

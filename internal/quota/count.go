@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // The pause after a count is a multiple of its duration, so counting takes a fixed share of the time at any size.

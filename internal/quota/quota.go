@@ -21,11 +21,11 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // Config has the dependencies of a Ledger. All fields are required.

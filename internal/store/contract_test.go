@@ -8,8 +8,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/estorajed/estorajed/internal/model/key"
-	"github.com/estorajed/estorajed/internal/replica"
-	"github.com/estorajed/estorajed/internal/replica/replicatest"
+	"github.com/estorajed/estorajed/internal/replication/replica"
+	"github.com/estorajed/estorajed/internal/replication/replica/replicatest"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/disk"
 	"github.com/estorajed/estorajed/internal/store/disktest"

@@ -14,10 +14,10 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // A rig is a Keeper over a map, in virtual time.

@@ -3,9 +3,9 @@ package versions
 import (
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 
 // Query returns the list of the copies of the keys that q selects. Its After names a key, or continues after a Cursor.

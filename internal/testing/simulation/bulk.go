@@ -5,7 +5,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/repair"
+	"github.com/estorajed/estorajed/internal/replication/repair"
 )
 
 // This file executes the decisions of repair.BulkCopy, which copies whole leaves without a survey of each key.

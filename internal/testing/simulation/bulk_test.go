@@ -7,7 +7,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/repair"
+	"github.com/estorajed/estorajed/internal/replication/repair"
 )
 
 // A bulkScript lets one node copy one key in bulk, step by step. Random runs hardly ever reach its races.

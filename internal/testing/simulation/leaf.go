@@ -7,7 +7,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/repair"
+	"github.com/estorajed/estorajed/internal/replication/repair"
 )
 
 // This file drives repair.LeafRepair, which repairs suspect leaves. A leaf is a group of keys. The partition's digest

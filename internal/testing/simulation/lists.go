@@ -4,12 +4,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/replica"
+	"github.com/estorajed/estorajed/internal/replication/listing"
+	"github.com/estorajed/estorajed/internal/replication/replica"
 )
 
 // This file drives listing.Cursor and replica.Scanner. It stands in for the goroutines of listing.Lister. What a list

@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/repair"
+	"github.com/estorajed/estorajed/internal/replication/repair"
 )
 
 // This file simulates partition moves. ring.Advance computes each new ring table, and repair.Verification decides when

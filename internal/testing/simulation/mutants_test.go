@@ -46,11 +46,11 @@ const (
 	proofFile      = "model/register/proof.go"
 	mendFile       = "model/register/mend.go"
 	suspectsFile   = "store/trust.go"
-	keyUnionFile   = "repair/key_union.go"
-	leafFile       = "repair/leaf.go"
-	copyFile       = "repair/copy.go"
-	bulkFile       = "repair/bulk.go"
-	verifyFile     = "repair/verify.go"
+	keyUnionFile   = "replication/repair/key_union.go"
+	leafFile       = "replication/repair/leaf.go"
+	copyFile       = "replication/repair/copy.go"
+	bulkFile       = "replication/repair/bulk.go"
+	verifyFile     = "replication/repair/verify.go"
 
 	simReplicaFile = "testing/simulation/replica.go"
 	simMovesFile   = "testing/simulation/moves.go"
@@ -95,8 +95,8 @@ var mutants = []mutant{
 	{name: "handTwice", desc: "a restarted coordinator runs a forwarded write again when it receives a duplicate message", changes: oneChange("testing/simulation/delegation.go", "if id.incarnation != n.incarnation || n.begunAssignments[id] {", "if n.begunAssignments[id] {"), profile: "duplicate assignments", seeds: 400},
 	{name: "lineageNoOp", desc: "a write does not search the lineage for its own earlier attempt", changes: oneChange(writeFile, "if prev.Operation == o.task.assignment.Operation {", "if false {"), profile: "takeover", seeds: 2000},
 	{name: "lineageGap", desc: "a gap in the lineage counts as proof that a write was not applied", changes: oneChange(writeFile, "Less(oldest.Version) {\n			return nil, false", "Less(oldest.Version) {\n			return nil, true"), profile: "takeover", seeds: 2000},
-	{name: "noLineage", desc: "a coordinator remembers no lineage", changes: oneChange("coordinator/coordinator.go", "c.lineage.Note(&chosen)", "_ = chosen"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
-	{name: "optimisticDuels", desc: "an optimistic write continues after its first round", changes: oneChange(operationFile, "if o.task.assignment.Optimistic {", "if false {"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
+	{name: "noLineage", desc: "a coordinator remembers no lineage", changes: oneChange("replication/coordinator/coordinator.go", "c.lineage.Note(&chosen)", "_ = chosen"), pkg: "replication/coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
+	{name: "optimisticDuels", desc: "an optimistic write continues after its first round", changes: oneChange(operationFile, "if o.task.assignment.Optimistic {", "if false {"), pkg: "replication/coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
 	{name: "foldAnyVersion", desc: "a fold does not check the order of its versions", changes: oneChange(foldFile, " || !f.versionsAscend(highest(newest.Ballot, floor))", ""), pkg: "model/register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
 	{name: "foldTooMany", desc: "a fold takes more writes than the history can name", changes: oneChange(foldFile, "const FoldMax = HistoryDepth", "const FoldMax = HistoryDepth + 2"), pkg: "model/register", test: "TestFoldStoresTheLastStateAndNamesTheOthers"},
 	{name: "foldNoHistory", desc: "a fold leaves its earlier writes out of the history", changes: oneChange(foldFile, "state.successorHistory(floor)", "newest.successorHistory(floor)"), profile: "hot key", seeds: 1000},
@@ -108,8 +108,8 @@ var mutants = []mutant{
 	{name: "foldDamaged", desc: "a fold builds on a quorum that needs a damaged copy", changes: oneChange(foldFile, "o.tally.votes.Verdict() != ring.Won", "o.tally.verdict() != ring.Won"), pkg: "model/register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
 	{name: "foldRetries", desc: "a fold runs a second round", changes: oneChange(foldFile, "Assignment{Optimistic: true}", "Assignment{}"), pkg: "model/register", test: "TestWritesOfAFailedFoldAreAppliedOnce"},
 	{name: "foldForgetsSent", desc: "the writes of a failed fold forget that they were proposed", changes: oneChange(foldFile, "if f.op.Sent() && w.result.changed {", "if false {"), profile: "hot key", seeds: 1000},
-	{name: "foldCancelled", desc: "a folded write can be cancelled", changes: oneChange("coordinator/turns.go", "\t\treturn false\n\t}\n\ti :=", "\t\treturn true\n\t}\n\ti :="), pkg: "coordinator", test: "TestFoldedWriteCannotBeCancelled"},
-	{name: "foldNoLineage", desc: "the lineage does not note a failed fold", changes: oneChange(foldFile, "\tif !f.op.Sent() {", "\tif !f.op.Sent() || f.op.result.err != nil {"), pkg: "coordinator", test: "TestFailedFoldLeavesNoOutcomeUnknown"},
+	{name: "foldCancelled", desc: "a folded write can be cancelled", changes: oneChange("replication/coordinator/turns.go", "\t\treturn false\n\t}\n\ti :=", "\t\treturn true\n\t}\n\ti :="), pkg: "replication/coordinator", test: "TestFoldedWriteCannotBeCancelled"},
+	{name: "foldNoLineage", desc: "the lineage does not note a failed fold", changes: oneChange(foldFile, "\tif !f.op.Sent() {", "\tif !f.op.Sent() || f.op.result.err != nil {"), pkg: "replication/coordinator", test: "TestFailedFoldLeavesNoOutcomeUnknown"},
 	{name: "foldInDuel", desc: "a coordinator folds while another one writes the key", changes: oneChange(foldFile, " || !writtenOnlyBy(o.rounds.ballot.Node, newest)", ""), pkg: "model/register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
 	{name: "createdForgotten", desc: "the entry node forgets that its proposal created the key", changes: oneChange(delegationFile, "d.optimisticOutcome = r.Outcome", "_ = r"), pkg: "model/register", test: "TestCompletedProposalStillReportsCreation"},
 	{name: "gaveUpForgets", desc: "a delegation that gives up reports that nothing was written", changes: oneChange(delegationFile, "d.sent && !unknown {", "d.sent && unknown {"), profile: "takeover", seeds: 50},
@@ -119,12 +119,12 @@ var mutants = []mutant{
 	{name: "readMax", desc: "a read returns the newest state without settling it", changes: oneChange(readFile, "	o.stage = idle\n	o.failedLooks++", "	newest, _ := o.tally.newest()\n	o.finish(result{record: newest})\n	return\n	o.failedLooks++"), profile: "slow disks", seeds: 50},
 	{name: "clockForgets", desc: "the clock of a restarted node starts below its ceiling", changes: oneChange("model/register/clock.go", "Clock{node: node, last: ceiling}", "Clock{node: node, last: 0 * ceiling}"), pkg: "model/register", test: "TestClockBeginsAtTheCeiling"},
 	{name: "noEpoch", desc: "a replica serves a request from an older epoch", changes: []mutation.Change{
-		{File: "replica/replica.go", Old: "m.Epoch != localEpoch {", New: "m.Epoch > localEpoch {"},
-		{File: "replica/replica.go", Old: "localEpoch != m.Epoch {", New: "false {"},
-	}, pkg: "replica", test: "TestOlderEpochIsRefused"},
-	{name: "answersAcross", desc: "a request that waited is answered although the key's replicas have changed meanwhile", changes: oneChange("replica/replica.go", "localEpoch != m.Epoch {", "false {"), pkg: "replica", test: "TestRequestIsStaleIfEpochChangesMeanwhile"},
+		{File: "replication/replica/replica.go", Old: "m.Epoch != localEpoch {", New: "m.Epoch > localEpoch {"},
+		{File: "replication/replica/replica.go", Old: "localEpoch != m.Epoch {", New: "false {"},
+	}, pkg: "replication/replica", test: "TestOlderEpochIsRefused"},
+	{name: "answersAcross", desc: "a request that waited is answered although the key's replicas have changed meanwhile", changes: oneChange("replication/replica/replica.go", "localEpoch != m.Epoch {", "false {"), pkg: "replication/replica", test: "TestRequestIsStaleIfEpochChangesMeanwhile"},
 	{name: "staleEndsRound", desc: "a single replica with an outdated ring table makes every round fail", changes: oneChange(operationFile, "case answer.Reply == Stale && answer.Epoch < o.tally.set.Epoch:", "case false:"), pkg: "model/register", test: "TestReplicaWithAnOlderRingTableEndsNoRound"},
-	{name: "onlyCopyAcross", desc: "a key's only replica returns its local copy although replicas were added during the read", changes: oneChange("coordinator/read.go", "current.Epoch == set.Epoch", "current.Epoch >= set.Epoch"), pkg: "coordinator", test: "TestReadUsesReplicasOfItsEpoch"},
+	{name: "onlyCopyAcross", desc: "a key's only replica returns its local copy although replicas were added during the read", changes: oneChange("replication/coordinator/read.go", "current.Epoch == set.Epoch", "current.Epoch >= set.Epoch"), pkg: "replication/coordinator", test: "TestReadUsesReplicasOfItsEpoch"},
 	{name: "learnUnchosen", desc: "a state that is not known to be chosen is sent to replicas as chosen", changes: oneChange(surveyFile, "if s.quorumHolds(newest.Ballot) {", "if true {"), profile: "repair", seeds: 400},
 	{name: "learnNoFloor", desc: "a replica stores the result of a survey that started below the replica's floor", changes: oneChange(requestFile, "if q.Message.Evidence < q.acceptor.floor {", "if false {"), profile: "purge", seeds: 400},
 	{name: "learnLate", desc: "a Learn message carries the survey's end time instead of its start time", changes: oneChange(surveyFile, "Phase: Learn, Record: &chosen, Evidence: s.began}", "Phase: Learn, Record: &chosen, Evidence: max(s.began, s.maxClock)}"), profile: "purge", seeds: 8000},
@@ -185,7 +185,7 @@ var mutants = []mutant{
 	{name: "clearedBySuspect", desc: "leaf repair trusts a replica's key listing although the leaf is suspect at that replica too", changes: oneChange(keyUnionFile, "	case !e.Suspect:", "	default:"), profile: "scrub", seeds: 4000},
 	{name: "clearedNotAll", desc: "a leaf is cleared although some of its keys could not be repaired", changes: oneChange(leafFile, "if failed > 0 {", "if false {"), profile: "scrub", seeds: 4000},
 	{name: "clearedHalf", desc: "when a long key listing is split, only the keys in the first half are repaired", changes: oneChange(leafFile, "l.pushPieces(halves[:]...)", "l.pushPieces(halves[0])"), profile: "scrub", seeds: 4000},
-	{name: "clearedNoFloor", desc: "a leaf is cleared although other replicas purged keys above this node's floor", changes: oneChange(leafFile, "l.floor = max(l.floor, l.union.Floor())", "l.floor = 0"), pkg: "repair", test: "TestLeafRepairRaisesFloorToThatOfOtherReplicas"},
+	{name: "clearedNoFloor", desc: "a leaf is cleared although other replicas purged keys above this node's floor", changes: oneChange(leafFile, "l.floor = max(l.floor, l.union.Floor())", "l.floor = 0"), pkg: "replication/repair", test: "TestLeafRepairRaisesFloorToThatOfOtherReplicas"},
 	{name: "neverSettled", desc: "repair does not settle a state that is not known to be chosen", changes: oneChange(copyFile, "	case verdict == ring.Lost:\n		c.unsettled = true\n", "	case verdict == ring.Lost:\n		c.result = Sound\n"), profile: "scrub", seeds: 4000},
 	{name: "clearedInReplay", desc: "a leaf is cleared while a journal replay could still restore the leaf's lost records", changes: oneChange("store/machine.go", "return u.segment >= m.segments[0].id", "return false"), pkg: "store", test: "TestReplayDoesNotRestoreRecordsOfClearedLeaf"},
 	{name: "clearedByEarlier", desc: "a leaf is cleared using a key listing from before the leaf became suspect", changes: oneChange(suspectsFile, "case listedAt.Sub(susp.since) < s.cfg.RepairDelay:", "case false:"), profile: "scrub", seeds: 4000},
@@ -199,8 +199,8 @@ var mutants = []mutant{
 	{name: "answersAcrossMoves", desc: "a request that waited is answered although the key's replicas have changed meanwhile", changes: oneChange(simReplicaFile, "if err == nil && w.answerStale(n, c, m.Epoch, reply) {", "if false {"), profile: "moves on slow disks", seeds: 2000},
 	{name: "answersAcrossAccepts", desc: "like answersAcrossMoves, for accepts only", changes: oneChange(simReplicaFile, "if err == nil && w.answerStale(n, c, m.Epoch, reply) {", "if err == nil && m.Phase != register.Accept && w.answerStale(n, c, m.Epoch, reply) {"), profile: "moves on slow disks", seeds: 2000},
 	{name: "tableNotWritten", desc: "a node uses a ring table that is not on its disk", changes: oneChange("testing/simulation/epochs.go", "				n.diskTable = newest\n", ""), profile: "moves", seeds: 2000},
-	{name: "digestsAnyEpoch", desc: "digests are compared regardless of the epoch", changes: oneChange("repair/answer.go", "		if !t.UnchangedSince(part, i.Epoch) {\n			return inventory.Digests", "		if false {\n			return inventory.Digests"), pkg: "repair", test: "TestAnswersAreOnlyForTheSameSets"},
-	{name: "firstReleaseComplete", desc: "a node considers itself caught up with a peer that may still acknowledge writes from an earlier epoch", changes: oneChange("repair/round.go", "	if floor == 0 {", "	if false {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
+	{name: "digestsAnyEpoch", desc: "digests are compared regardless of the epoch", changes: oneChange("replication/repair/answer.go", "		if !t.UnchangedSince(part, i.Epoch) {\n			return inventory.Digests", "		if false {\n			return inventory.Digests"), pkg: "replication/repair", test: "TestAnswersAreOnlyForTheSameSets"},
+	{name: "firstReleaseComplete", desc: "a node considers itself caught up with a peer that may still acknowledge writes from an earlier epoch", changes: oneChange("replication/repair/round.go", "	if floor == 0 {", "	if false {"), pkg: "replication/repair", test: "TestCompleteNodeTakesOverTheFloor"},
 	{name: "anyEpoch", desc: "a replica answers regardless of the epoch", changes: oneChange(simReplicaFile, "if epoch == have {", "if have > 0 {"), profile: "moves", seeds: 2000},
 	{name: "jointReadsNext", desc: "while a partition moves, a majority of the next set is enough", changes: oneChange("model/ring/quorum.go", "return min(currentVerdict, nextVerdict)", "return nextVerdict"), profile: "moves", seeds: 2000},
 	{name: "jointReadsCurrent", desc: "while a partition moves, a majority of the current set is enough", changes: oneChange("model/ring/quorum.go", "return min(currentVerdict, nextVerdict)", "return currentVerdict"), profile: "moves on slow disks", seeds: 2000},
@@ -211,27 +211,27 @@ var mutants = []mutant{
 	{name: "coveredOne", desc: "a move finishes when the caught-up nodes are one short of a majority of the next replica set", changes: oneChange("model/ring/advance.go", "return joined+stayed >= len(s.Next)/2+1", "return joined+stayed >= len(s.Next)/2"), profile: "moves", seeds: 2000},
 	{name: "shrinkUnverified", desc: "every node that stays in the replica set is assumed to have caught up", changes: oneChange("model/ring/advance.go", "		case !complete(node):\n", "		case !complete(node) && !slices.Contains(s.Current, node):\n"), profile: "one, two, three", seeds: 2000},
 	{name: "commitUnseen", desc: "a move finishes although a joining node has not discarded its old copies", changes: oneChange("model/ring/advance.go", "		if !reported {\n			return false\n		}", "		_ = reported"), pkg: "model/ring", test: "TestMoveWaitsUntilJoinerHasDiscarded"},
-	{name: "floorNotTaken", desc: "a node that joins does not raise its floor to that of the other replicas", changes: oneChange("repair/fill.go", "r.config.Clock.RaiseFloor(ctx, floor); err != nil {", "error(nil); floor < 0 {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
+	{name: "floorNotTaken", desc: "a node that joins does not raise its floor to that of the other replicas", changes: oneChange("replication/repair/fill.go", "r.config.Clock.RaiseFloor(ctx, floor); err != nil {", "error(nil); floor < 0 {"), pkg: "replication/repair", test: "TestCompleteNodeTakesOverTheFloor"},
 	{name: "purgeWhileMoving", desc: "tombstones are purged while their partition moves", changes: oneChange(surveyFile, "len(s.set.Next) > 0 || ", ""), pkg: "model/register", test: "TestSurveyProvesTombstoneHeldByAll"},
 	{name: "releaseAtJoint", desc: "a node that leaves discards its copies before the next set takes over", changes: oneChange(simMovesFile, "if !s.Holds(n.id) && n.store", "if (!s.Holds(n.id) || len(s.Next) > 0 && !slices.Contains(s.Next, n.id)) && n.store"), profile: "moves", seeds: 2000},
 	{name: "publishBlind", desc: "a table is published although its predecessor is no longer the newest table", changes: oneChange(simMovesFile, "next == current || w.newestTable() != current {", "next == current {\n			_ = current"), profile: "moves", seeds: 2000},
-	{name: "failedComplete", desc: "a node considers itself caught up although the repair of some keys has failed", changes: oneChange("repair/round.go", "c.incomplete[c.partOf[i]] = true", "_ = c.partOf[i]"), pkg: "repair", test: "TestPartitionWithMissingKeysIsNotComplete"},
+	{name: "failedComplete", desc: "a node considers itself caught up although the repair of some keys has failed", changes: oneChange("replication/repair/round.go", "c.incomplete[c.partOf[i]] = true", "_ = c.partOf[i]"), pkg: "replication/repair", test: "TestPartitionWithMissingKeysIsNotComplete"},
 	{name: "bulkNoFence", desc: "a bulk copy reads before the source has answered a fence", changes: oneChange(bulkFile, "now, stamp.Time, SendFence", "now, stamp.Time, CopyBatch"), test: "TestBulkCopyRevivesNoPurgedKey"},
 	{name: "bulkLateEvidence", desc: "a bulk copy takes its evidence from the time after the read", changes: oneChange(bulkFile, "Record: &rec, Evidence: b.evidence}", "Record: &rec, Evidence: b.evidence.Add(now.Sub(b.began))}"), test: "TestBulkCopyRevivesNoPurgedKey"},
 	{name: "bulkAnyClock", desc: "a bulk copy ignores the clock in the fence's answer", changes: oneChange(bulkFile, " || a.Clock < b.evidence", ""), test: "TestBulkCopyRevivesNoPurgedKey"},
 	{name: "bulkNoCeiling", desc: "a fence does not raise the source's ceiling", changes: oneChange(requestFile, "q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):", "false:"), test: "TestBulkCopyRevivesNoPurgedKey"},
 	{name: "bulkPastFloor", desc: "a bulk copy stores a record whatever the receiver's floor", changes: oneChange(requestFile, "if q.Message.Evidence < q.acceptor.floor {", "if false {"), test: "TestBulkCopyRevivesNoPurgedKey"},
-	{name: "listNewest", desc: "a list takes the highest ballot for the key's state", changes: oneChange("listing/merge.go", "if v.Ballot == candidate.Ballot {", "if !candidate.Ballot.Less(v.Ballot) {"), seeds: 1000},
-	{name: "listHighestEnd", desc: "a list decides keys up to the highest end of an answer", changes: oneChange("listing/merge.go", "if endsBefore(a.end, d.end) {", "if a == r.answers[0] || endsBefore(d.end, a.end) {"), seeds: 1000},
+	{name: "listNewest", desc: "a list takes the highest ballot for the key's state", changes: oneChange("replication/listing/merge.go", "if v.Ballot == candidate.Ballot {", "if !candidate.Ballot.Less(v.Ballot) {"), seeds: 1000},
+	{name: "listHighestEnd", desc: "a list decides keys up to the highest end of an answer", changes: oneChange("replication/listing/merge.go", "if endsBefore(a.end, d.end) {", "if a == r.answers[0] || endsBefore(d.end, a.end) {"), seeds: 1000},
 	{name: "bulkAnyBallot", desc: "a bulk copy learns a newer record than the listed one", changes: oneChange(bulkFile, "rec.Ballot != e.Ballot ||", "rec.Ballot.Less(e.Ballot) ||"), test: "TestBulkCopyLearnsNoUnchosenRecord"},
 	{name: "bulkAnyDigest", desc: "a witness counts although its digest is not the hash of the listed entries", changes: oneChange(bulkFile, "leaves[leaf] == b.listed[leaf]", "leaves[leaf] != 0"), profile: "catch-up", seeds: 1000},
 	{name: "bulkSourceAlone", desc: "a bulk copy takes the source for a quorum", changes: oneChange(bulkFile, "return votes.Verdict() != ring.Won", "return false"), profile: "catch-up", seeds: 1000},
 	{name: "bulkOnlyCurrent", desc: "during a move, a bulk copy needs only a majority of the current set", changes: oneChange(bulkFile, "votes := b.set.Votes()", "votes := ring.Set{Current: b.set.Current}.Votes()"), profile: "moves", seeds: 1000},
-	{name: "bulkAnyEpoch", desc: "a witness's digests count regardless of their epoch", changes: oneChange(bulkFile, "d.Epoch != b.set.Epoch || ", ""), pkg: "repair", test: "TestBulkCopyTakesOnlyChosenRecords"},
-	{name: "bulkDamaged", desc: "a damaged copy is copied in bulk", changes: oneChange(bulkFile, "return !e.Damaged && ", "return "), pkg: "repair", test: "TestBulkCopyTakesOnlyChosenRecords"},
-	{name: "bulkSuspect", desc: "a suspect leaf is copied in bulk", changes: oneChange("repair/round.go", " && !local.Suspect && !remote.Suspect", ""), pkg: "repair", test: "TestOnlyWholeSoundLeavesAreCopiedInBulk"},
+	{name: "bulkAnyEpoch", desc: "a witness's digests count regardless of their epoch", changes: oneChange(bulkFile, "d.Epoch != b.set.Epoch || ", ""), pkg: "replication/repair", test: "TestBulkCopyTakesOnlyChosenRecords"},
+	{name: "bulkDamaged", desc: "a damaged copy is copied in bulk", changes: oneChange(bulkFile, "return !e.Damaged && ", "return "), pkg: "replication/repair", test: "TestBulkCopyTakesOnlyChosenRecords"},
+	{name: "bulkSuspect", desc: "a suspect leaf is copied in bulk", changes: oneChange("replication/repair/round.go", " && !local.Suspect && !remote.Suspect", ""), pkg: "replication/repair", test: "TestOnlyWholeSoundLeavesAreCopiedInBulk"},
 	{name: "bulkTombstones", desc: "a tombstone is copied in bulk to a node that has purged it", changes: oneChange(bulkFile, " && (e.Kind == register.Data || len(b.set.Next) > 0)", ""), test: "TestBulkCopyBringsNoPurgedTombstoneBack"},
-	{name: "bulkFailedCounts", desc: "a key counts as copied although its update has failed", changes: oneChange(bulkFile, "if a.Reply == register.Accepted {", "if a.Reply == register.Accepted || true {"), pkg: "repair", test: "TestEachBatchHasFreshEvidence"},
+	{name: "bulkFailedCounts", desc: "a key counts as copied although its update has failed", changes: oneChange(bulkFile, "if a.Reply == register.Accepted {", "if a.Reply == register.Accepted || true {"), pkg: "replication/repair", test: "TestEachBatchHasFreshEvidence"},
 }
 
 var caughtRE = regexp.MustCompile(`after (\d+) seeds seed (\d+) fails`)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/repair"
+	"github.com/estorajed/estorajed/internal/replication/repair"
 )
 
 // This file executes the decisions of package repair. It brings copies up to date, and purges tombstones that all

@@ -23,7 +23,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/model/rules"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/rollback"
+	"github.com/estorajed/estorajed/internal/replication/rollback"
 )
 
 // An image is what a node's disk holds for TestAccess. A copy of the struct is a snapshot of the disk.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/repair"
-	"github.com/estorajed/estorajed/internal/replica"
+	"github.com/estorajed/estorajed/internal/replication/coordinator"
+	"github.com/estorajed/estorajed/internal/replication/repair"
+	"github.com/estorajed/estorajed/internal/replication/replica"
 	"github.com/estorajed/estorajed/internal/store"
 )
 

@@ -10,14 +10,14 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/chain"
-	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/repair"
-	"github.com/estorajed/estorajed/internal/replica"
+	"github.com/estorajed/estorajed/internal/replication/coordinator"
+	"github.com/estorajed/estorajed/internal/replication/repair"
+	"github.com/estorajed/estorajed/internal/replication/replica"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/disktest"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/rebalance"
+	"github.com/estorajed/estorajed/internal/replication/rebalance"
 	"github.com/estorajed/estorajed/internal/store/disktest"
 )
 

@@ -6,12 +6,12 @@ import (
 	"io"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/repair"
+	"github.com/estorajed/estorajed/internal/replication/coordinator"
+	"github.com/estorajed/estorajed/internal/replication/repair"
 )
 
 // A link lets a running node call another node over the simulated network. It stands in for peer.Peer. A link may

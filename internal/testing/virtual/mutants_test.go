@@ -23,11 +23,11 @@ func oneChange(file, before, after string) []mutation.Change {
 }
 
 const (
-	proposerFile = "coordinator/proposer.go"
-	gatherFile   = "coordinator/gather.go"
-	writeFile    = "coordinator/write.go"
-	readFile     = "coordinator/read.go"
-	putFile      = "replica/put.go"
+	proposerFile = "replication/coordinator/proposer.go"
+	gatherFile   = "replication/coordinator/gather.go"
+	writeFile    = "replication/coordinator/write.go"
+	readFile     = "replication/coordinator/read.go"
+	putFile      = "replication/replica/put.go"
 	fenceFile    = "tfstate/fence.go"
 	keeperFile   = "versions/versions.go"
 	planFile     = "archive/restore_plan.go"
@@ -59,16 +59,16 @@ var mutants = []mutant{
 `)},
 	{"a client disconnect aborts a write even after its Accept messages were sent", oneChange(proposerFile, "	if p.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},
 	{"a read returns an already opened value without checking its version", oneChange(readFile, "localCopy.body != nil && localCopy.record.Version == state.Version", "localCopy.body != nil")},
-	{"an interrupted read resumes with the bytes of another version", oneChange("coordinator/resuming_body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
+	{"an interrupted read resumes with the bytes of another version", oneChange("replication/coordinator/resuming_body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
 	{"a staged value is removed although a record refers to it", []mutation.Change{
 		{File: stageFile, Old: "	stagedAt  time.Time\n", New: "	stagedAt  time.Time\n	name   string\n"},
 		{File: stageFile, Old: "	delete(s.staged, it.Rec.Value.Stage)\n", New: ""},
 		{File: stageFile, Old: "	name := stagePath(it.Rec.Value.Stage)\n", New: "	name := stagePath(it.Rec.Value.Stage)\n	st.name = name\n"},
 		{File: stageFile, Old: "		st.file.Close()\n		_ = s.fs.Remove(uploadPath(id))", New: "		st.file.Close()\n		_ = s.fs.Remove(st.name)\n		_ = s.fs.Remove(uploadPath(id))"},
-		{File: "coordinator/stage.go", Old: "time.AfterFunc(2*c.timeout, func() {", New: "time.AfterFunc(0, func() {"},
+		{File: "replication/coordinator/stage.go", Old: "time.AfterFunc(2*c.timeout, func() {", New: "time.AfterFunc(0, func() {"},
 	}},
 	{"a staged value without a record is never removed", oneChange("store/run.go", "		s.expireStaged()\n", "")},
-	{"a writer that gives up waiting never releases the key's lock", oneChange("coordinator/turns.go", "	if i < 0 {\n		t.release(k)\n	}\n", "")},
+	{"a writer that gives up waiting never releases the key's lock", oneChange("replication/coordinator/turns.go", "	if i < 0 {\n		t.release(k)\n	}\n", "")},
 }
 
 // fenceMutants are for TestFencing.
@@ -107,12 +107,12 @@ var accessMutants = []mutant{
 	{"a minority suffices for a change", oneChange("access/change.go", "saved > asked/2 &&", "saved > 0 &&")},
 	{"a change counts as saved once it is in force", oneChange("access/change.go", "if m.Saved >= record.Serial {", "if m.InForce >= record.Serial {")},
 	{"a change ignores the one before it", oneChange("access/change.go", " || held.Serial != serial", "")},
-	{"a starting node fetches nothing from a majority", oneChange("rollback/rollback.go", "len(pending) > 0 && ctx.Err() == nil;", "false;")},
+	{"a starting node fetches nothing from a majority", oneChange("replication/rollback/rollback.go", "len(pending) > 0 && ctx.Err() == nil;", "false;")},
 	{"a node fetches nothing after a pause", oneChange("access/admit.go", "hasWoken && m.Name", "false && hasWoken && m.Name")},
 	{"a node without etcd fetches nothing from its peers", oneChange("access/holder.go", "if m.InForce > h.Serial() {", "if false {")},
 	{"a stream outlasts its token", oneChange("access/admit.go", "			h.config.Apply(h.Rules())\n", "")},
 	{"an invitation is not used up", oneChange("access/invite/invite.go", "v.admit(r, true)", "v.admit(r, false)")},
-	{"a lone node waits for no call", oneChange("rollback/rollback.go", "len(c.Probes) == 0 && !c.IsLocal", "false")},
+	{"a lone node waits for no call", oneChange("replication/rollback/rollback.go", "len(c.Probes) == 0 && !c.IsLocal", "false")},
 	{"a call does not stop an old image", oneChange("peer/progress.go", "		return k.RollbackReason(stored)\n", "		return \"\"\n")},
 }
 

@@ -1,0 +1,71 @@
+package replica_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/register"
+	"github.com/estorajed/estorajed/internal/model/ring"
+	"github.com/estorajed/estorajed/internal/replication/replica"
+	"github.com/estorajed/estorajed/internal/replication/replica/replicatest"
+)
+
+func TestAcceptThatOvertakesItsUpload(t *testing.T) {
+	long := strings.Repeat("x", register.InlineMax+1)
+	for _, tc := range []struct {
+		name      string
+		meanwhile func(d driver, v register.Value)
+		took      time.Duration
+		err       error
+	}{
+		{"the upload comes", func(d driver, v register.Value) {
+			_, _ = d.Stage(d.Context(), v.Stage, strings.NewReader(long), v.Length)
+		}, time.Second, nil},
+		{"the upload is called off", func(d driver, v register.Value) { d.Unstage(v) }, time.Second, register.ErrNoBytes},
+		{"nothing comes", func(driver, register.Value) {}, 2 * time.Second, register.ErrNoBytes},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := driver{t, newReplica(&replicatest.Store{}, replica.Events{})}
+			rec, began := valueRecord(d.stamp()), time.Now()
+			rec.Value = register.Value{Length: int64(len(long)), Sum: xxhash.Sum64String(long), Stage: d.stamp()}
+			time.AfterFunc(time.Second, func() { tc.meanwhile(d, rec.Value) })
+			_, err := d.Ask(t.Context(), "k", register.Message{Epoch: 1, Phase: register.Accept, Record: rec})
+			if took := time.Since(began); !errors.Is(err, tc.err) || took.Round(100*time.Millisecond) != tc.took {
+				t.Errorf("%s: got %v after %v, want %v after %v", tc.name, err, took, tc.err, tc.took)
+			}
+		})
+	}
+}
+
+func TestOnlyAnOverwriteInterruptsAFetch(t *testing.T) {
+	for overwrite, want := range map[bool]time.Duration{true: time.Second, false: time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			d := driver{t, replica.New(replica.Config{
+				Node: 1, Store: &replicatest.Store{}, Epoch: func(key.Key) uint64 { return 1 },
+				Fetch: func(ctx context.Context, _ ring.NodeID, _ key.Key, _ register.Stamp) (register.Record, io.ReadCloser, error) {
+					_ = sleep.For(ctx, time.Minute)
+					return register.Record{}, nil, register.ErrUnreachable
+				},
+			})}
+			rec := valueRecord(d.stamp())
+			rec.Value = register.Value{Length: 1 << 30}
+			go func() {
+				_, _ = d.Ask(t.Context(), "k", register.Message{Epoch: 1, Phase: register.Accept, Record: rec, Sources: []ring.NodeID{2}})
+			}()
+			synctest.Wait()
+			began := time.Now()
+			if d.ask("k", register.Message{Phase: register.Prepare, Ballot: d.stamp(), Unconditional: overwrite}); time.Since(began) != want {
+				t.Errorf("overwrite %v: the prepare took %v, want %v", overwrite, time.Since(began), want)
+			}
+		})
+	}
+}
