@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/access/token"
+	"github.com/estorajed/estorajed/internal/feature/tfstate"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 func stateJSON(serial int) string { return fmt.Sprintf(`{"version":4,"serial":%d}`, serial) }

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/feature/tfstate"
 	"github.com/estorajed/estorajed/internal/model/errcode"
-	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 // LOCK and UNLOCK are those of Terraform's http backend, not those of WebDAV. Package tfstate has the protocol.

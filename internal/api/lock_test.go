@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/feature/tfstate"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 const (

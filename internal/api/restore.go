@@ -7,14 +7,14 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/estorajed/estorajed/internal/cas"
+	"github.com/estorajed/estorajed/internal/feature/cas"
+	"github.com/estorajed/estorajed/internal/feature/tfstate"
+	"github.com/estorajed/estorajed/internal/feature/versions"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/tfstate"
-	"github.com/estorajed/estorajed/internal/versions"
 )
 
 // restore answers POST of /_versions/KEY. It is a write of the earlier value, or a delete for etag=nothing. So it keeps

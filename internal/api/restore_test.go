@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/token"
+	"github.com/estorajed/estorajed/internal/feature/versions"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/rules"
-	"github.com/estorajed/estorajed/internal/versions"
 )
 
 // keepingServer serves a Keeper over keys.

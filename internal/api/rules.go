@@ -5,11 +5,11 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/base/release"
+	"github.com/estorajed/estorajed/internal/feature/quota"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/rules"
 	"github.com/estorajed/estorajed/internal/model/timing"
-	"github.com/estorajed/estorajed/internal/quota"
 )
 
 // rules returns the rules for prefixes that are in use.

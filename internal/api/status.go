@@ -12,15 +12,15 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/httpconn"
-	"github.com/estorajed/estorajed/internal/cas"
-	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/feature/cas"
+	"github.com/estorajed/estorajed/internal/feature/expiry"
+	"github.com/estorajed/estorajed/internal/feature/quota"
+	"github.com/estorajed/estorajed/internal/feature/tfstate"
+	"github.com/estorajed/estorajed/internal/feature/versions"
+	"github.com/estorajed/estorajed/internal/feature/watch"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/replication/listing"
-	"github.com/estorajed/estorajed/internal/tfstate"
-	"github.com/estorajed/estorajed/internal/versions"
-	"github.com/estorajed/estorajed/internal/watch"
 )
 
 // errorResponse describes the error response to a failed request.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/release"
+	"github.com/estorajed/estorajed/internal/feature/tfstate"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 // errNoWrite ends a renewal that is not needed, or is only a dry run.

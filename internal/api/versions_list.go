@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/base/release"
+	"github.com/estorajed/estorajed/internal/feature/versions"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/replication/listing"
-	"github.com/estorajed/estorajed/internal/versions"
 )
 
 // listVersions allows the tokens that may read some key with the query's prefix, and confines the list to those keys.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/base/release"
+	"github.com/estorajed/estorajed/internal/feature/watch"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/replication/listing"
-	"github.com/estorajed/estorajed/internal/watch"
 )
 
 // A Watcher holds requests until keys change; see watch.Hub.

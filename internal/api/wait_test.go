@@ -16,12 +16,12 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/base/release"
+	"github.com/estorajed/estorajed/internal/feature/watch"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/replication/listing"
-	"github.com/estorajed/estorajed/internal/watch"
 )
 
 // stoppedWatcher holds no request, like the hub of a node that stops.

@@ -8,13 +8,13 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/estorajed/estorajed/internal/cas"
+	"github.com/estorajed/estorajed/internal/feature/cas"
+	"github.com/estorajed/estorajed/internal/feature/quota"
+	"github.com/estorajed/estorajed/internal/feature/tfstate"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/quota"
-	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 // put answers PUT and POST, both of which write the key's value.

@@ -13,10 +13,10 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/feature/quota"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/rules"
-	"github.com/estorajed/estorajed/internal/quota"
 )
 
 // du prints the keys and bytes of each folder with a prefix. The list is sorted, so it holds one folder's sum at a time.

@@ -14,6 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/feature/watch"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
@@ -27,7 +28,6 @@ import (
 	"github.com/estorajed/estorajed/internal/replication/replica"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/datadir"
-	"github.com/estorajed/estorajed/internal/watch"
 )
 
 // parts holds the components that a node builds once it knows its cluster.

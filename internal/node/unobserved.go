@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"github.com/estorajed/estorajed/internal/api"
-	"github.com/estorajed/estorajed/internal/cas"
+	"github.com/estorajed/estorajed/internal/feature/cas"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/peer"

@@ -5,8 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/cas"
-	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/feature/cas"
+	"github.com/estorajed/estorajed/internal/feature/expiry"
+	"github.com/estorajed/estorajed/internal/feature/watch"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
@@ -15,7 +16,6 @@ import (
 	"github.com/estorajed/estorajed/internal/replication/coordinator"
 	"github.com/estorajed/estorajed/internal/replication/listing"
 	"github.com/estorajed/estorajed/internal/replication/replica"
-	"github.com/estorajed/estorajed/internal/watch"
 )
 
 func (n *Node) newHub() *watch.Hub {

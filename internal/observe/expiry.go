@@ -2,7 +2,7 @@ package observe
 
 import (
 	"github.com/estorajed/estorajed/internal/base/telemetry"
-	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/feature/expiry"
 )
 
 // Values of the "by" label: what found a key due.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/estorajed/estorajed/internal/base/telemetry"
+	"github.com/estorajed/estorajed/internal/feature/quota"
 	"github.com/estorajed/estorajed/internal/model/rules"
-	"github.com/estorajed/estorajed/internal/quota"
 )
 
 // OtherKeys is the label of the keys whose prefix has no rule. No prefix is spelled so, because Escape encodes a star.

@@ -2,7 +2,7 @@ package observe
 
 import (
 	"github.com/estorajed/estorajed/internal/base/telemetry"
-	"github.com/estorajed/estorajed/internal/watch"
+	"github.com/estorajed/estorajed/internal/feature/watch"
 )
 
 // Values of the "kind" label of waiters.

@@ -10,18 +10,18 @@ import (
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/feature/expiry"
+	"github.com/estorajed/estorajed/internal/feature/quota"
+	"github.com/estorajed/estorajed/internal/feature/watch"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/model/usage"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/replication/coordinator"
 	"github.com/estorajed/estorajed/internal/replication/rebalance"
 	"github.com/estorajed/estorajed/internal/replication/repair"
 	"github.com/estorajed/estorajed/internal/replication/replica"
 	"github.com/estorajed/estorajed/internal/store"
-	"github.com/estorajed/estorajed/internal/watch"
 )
 
 // Status holds the functions that a scrape calls to read the state of a node's components. Nil functions are skipped.

@@ -28,10 +28,10 @@ const (
 	writeFile    = "replication/coordinator/write.go"
 	readFile     = "replication/coordinator/read.go"
 	putFile      = "replication/replica/put.go"
-	fenceFile    = "tfstate/fence.go"
-	keeperFile   = "versions/versions.go"
+	fenceFile    = "feature/tfstate/fence.go"
+	keeperFile   = "feature/versions/versions.go"
 	planFile     = "archive/restore_plan.go"
-	unseenFile   = "quota/unseen.go"
+	unseenFile   = "feature/quota/unseen.go"
 	stageFile    = "store/stage.go"
 )
 
@@ -87,7 +87,7 @@ var keeperMutants = []mutant{
 // undoMutants are for TestUndo.
 var undoMutants = []mutant{
 	{"a date is taken from the ballot", oneChange("model/register/date.go", "	now, ok := o.calendar()\n", "	now, ok := r.Version.Time.Wall(), true\n")},
-	{"a date is taken from the node's own clock", oneChange("expiry/clock.go", "case now.Sub(own).Abs() > rightWithin:", "case now.IsZero():")},
+	{"a date is taken from the node's own clock", oneChange("feature/expiry/clock.go", "case now.Sub(own).Abs() > rightWithin:", "case now.IsZero():")},
 	{"a copy replaces a destroy's marker", oneChange(keeperFile, "case found.Destroyed, readAt", "case !found.Destroyed && readAt")},
 	{"a restore takes a held lease", oneChange("api/restore.go", ", versions.IsHeldLease(&current):", ":")},
 	{"a restore ignores a destroyed version", oneChange(planFile, "		return Step{}, errDestroyed\n", "		return Step{}, nil\n")},

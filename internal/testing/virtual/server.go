@@ -8,14 +8,14 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/base/release"
-	"github.com/estorajed/estorajed/internal/cas"
-	"github.com/estorajed/estorajed/internal/chain"
-	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/feature/cas"
+	"github.com/estorajed/estorajed/internal/feature/chain"
+	"github.com/estorajed/estorajed/internal/feature/expiry"
+	"github.com/estorajed/estorajed/internal/feature/quota"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/retention"
 	"github.com/estorajed/estorajed/internal/model/rules"
-	"github.com/estorajed/estorajed/internal/quota"
 )
 
 // buildChain stacks the rules of a write on the coordinator, as package node does.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	httpclient "github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/feature/quota"
 	"github.com/estorajed/estorajed/internal/model/key"
-	"github.com/estorajed/estorajed/internal/quota"
 )
 
 func (b balancer) client() httpclient.Client {

@@ -13,11 +13,11 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/estorajed/estorajed/internal/cas"
+	"github.com/estorajed/estorajed/internal/feature/cas"
+	"github.com/estorajed/estorajed/internal/feature/versions"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/testing/history"
-	"github.com/estorajed/estorajed/internal/versions"
 )
 
 // TestVersions races writes and deletes of one key under -keep, while nodes fail. The key must stay linearizable, and

@@ -11,8 +11,8 @@ import (
 	"net/http"
 
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/feature/quota"
 	"github.com/estorajed/estorajed/internal/model/key"
-	"github.com/estorajed/estorajed/internal/quota"
 )
 
 const (

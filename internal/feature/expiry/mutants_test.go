@@ -19,7 +19,7 @@ type mutant struct {
 
 func mutants() []mutant {
 	const (
-		keys, clock     = "expiry/expiry.go", "expiry/clock.go"
+		keys, clock     = "feature/expiry/expiry.go", "feature/expiry/clock.go"
 		virtual, leases = "testing/virtual", "TestLeases"
 		medians         = "TestNoKeyEndsEarlyWhileHalfOfTheClocksAreRight"
 	)
@@ -32,10 +32,10 @@ func mutants() []mutant {
 		{"the delete has no condition", change(keys, ", Condition: register.IfVersion(version)}", "}"), virtual, leases},
 		{"a renewal keeps the version", change("model/register/write.go", "		r.Metadata, r.Value = ", "		if newest.Present() && newest.Value.Sum == o.task.value.Sum {\n			r.Version, version = newest.Version, newest.Version\n		}\n		r.Metadata, r.Value = "), virtual, leases},
 		{"keys are judged by the hybrid clock", change("replication/replica/ceiling.go", "	return r.wall.now()\n", "	return r.clock.Time(r.wall.now()).Wall()\n"), virtual, leases},
-		{"keys are judged by the own clock", change(clock, "lower: earliest[(n-1)/2]", "lower: own"), "expiry", medians},
-		{"the deadline is set by the own clock", change(clock, "return now.upper, nil", "return now.own, nil"), "expiry", medians},
-		{"keys are judged by the upper median", change(clock, "earliest[(n-1)/2]", "earliest[n/2]"), "expiry", medians},
-		{"keys are judged with one clock", change(clock, "n > 1 || c.Standalone()", "true"), "expiry", "TestMemberWithOneClockDecidesNothing"},
+		{"keys are judged by the own clock", change(clock, "lower: earliest[(n-1)/2]", "lower: own"), "feature/expiry", medians},
+		{"the deadline is set by the own clock", change(clock, "return now.upper, nil", "return now.own, nil"), "feature/expiry", medians},
+		{"keys are judged by the upper median", change(clock, "earliest[(n-1)/2]", "earliest[n/2]"), "feature/expiry", medians},
+		{"keys are judged with one clock", change(clock, "n > 1 || c.Standalone()", "true"), "feature/expiry", "TestMemberWithOneClockDecidesNothing"},
 		{"any step of the clock is followed", change("replication/replica/wallclock.go", "if setting <= w.highest+register.MaxAhead {", "if register.MaxAhead > 0 {"), "replication/replica", "TestWallClockIgnoresOnlyFarStepsAhead"},
 	}
 }

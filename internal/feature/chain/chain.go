@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/release"
-	"github.com/estorajed/estorajed/internal/cas"
-	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/feature/cas"
+	"github.com/estorajed/estorajed/internal/feature/expiry"
+	"github.com/estorajed/estorajed/internal/feature/quota"
+	"github.com/estorajed/estorajed/internal/feature/tfstate"
+	"github.com/estorajed/estorajed/internal/feature/versions"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/rules"
-	"github.com/estorajed/estorajed/internal/quota"
-	"github.com/estorajed/estorajed/internal/tfstate"
-	"github.com/estorajed/estorajed/internal/versions"
 )
 
 // Config has the dependencies of a Chain. All fields but the last two are required.

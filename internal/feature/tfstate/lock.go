@@ -19,7 +19,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/cas"
+	"github.com/estorajed/estorajed/internal/feature/cas"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
