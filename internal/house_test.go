@@ -75,7 +75,7 @@ func layers() map[string][]string {
 		"replication/repair":      {"model/key", "model/ring", "model/register", "model/health", "model/inventory", "base/sleep"},
 		"replication/rebalance":   {"model/ring", "model/inventory", "base/sleep"},
 		// edge: the HTTP interfaces, telemetry and wiring
-		"admin":          {"model/errcode", "model/health"},
+		"api/admin":      {"model/errcode", "model/health"},
 		"api":            {"model/errcode", "model/apitypes", "model/tarfile", "model/inventory", "model/key", "model/ring", "model/register", "base/release", "feature/cas", "feature/expiry", "replication/listing", "access/policy", "access/token", "feature/quota", "model/rules", "feature/tfstate", "feature/versions", "feature/watch", "access/security", "api/httpconn", "api/ui", "model/timing", "model/usage"},
 		"api/ui":         {},
 		"api/httpconn":   {"access/security", "base/socket", "base/stack"},
@@ -89,7 +89,7 @@ func layers() map[string][]string {
 		"config":       {"store/datadir", "model/register", "model/rules", "model/ring", "access/security", "base/textfile"},
 		"daemon":       {"access/policy", "access/secret", "access/token", "bugreport", "cluster", "config", "store/datadir", "node", "observe", "model/rules", "access/security", "base/sleep", "base/telemetry", "base/textfile"},
 		"daemon/setup": {"access/policy", "base/atomicfile", "cluster", "config", "daemon", "store/datadir", "base/exclusive", "access/security", "base/textfile"},
-		"cli":          {"base/atomicfile", "access/secret", "daemon", "daemon/setup", "model/tarfile", "model/errcode", "model/health", "model/key", "access/invite", "access/policy", "access/token", "feature/quota", "model/rules", "archive", "client", "config", "admin", "model/apitypes", "model/overview", "cluster", "store/datadir", "access/security", "base/telemetry", "tether", "base/textfile", "base/sleep"},
+		"cli":          {"base/atomicfile", "access/secret", "daemon", "daemon/setup", "model/tarfile", "model/errcode", "model/health", "model/key", "access/invite", "access/policy", "access/token", "feature/quota", "model/rules", "archive", "client", "config", "api/admin", "model/apitypes", "model/overview", "cluster", "store/datadir", "access/security", "base/telemetry", "tether", "base/textfile", "base/sleep"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":                  {anyPackage},
 		"replication/replica/replicatest": {anyPackage},

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/admin"
+	"github.com/estorajed/estorajed/internal/api/admin"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
 )

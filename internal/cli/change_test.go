@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/admin"
+	"github.com/estorajed/estorajed/internal/api/admin"
 )
 
 func TestChangesAskTheNodeOnThisMachine(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/admin"
+	"github.com/estorajed/estorajed/internal/api/admin"
 )
 
 func TestTokenGetsTheGrantsOfItsFlags(t *testing.T) {

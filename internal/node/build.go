@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/estorajed/estorajed/internal/admin"
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/api/admin"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/feature/watch"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/model/health"
 
-	"github.com/estorajed/estorajed/internal/admin"
+	"github.com/estorajed/estorajed/internal/api/admin"
 	"github.com/estorajed/estorajed/internal/base/exclusive"
 	"github.com/estorajed/estorajed/internal/base/release"
 	"github.com/estorajed/estorajed/internal/cluster"
