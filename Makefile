@@ -322,7 +322,7 @@ lint-format:
 lint-vet:
 	go vet $(ALL_TAGS) ./...
 	go vet -tags unobserved ./internal/node
-	go vet -tags portable $(PORTABLE) ./internal/store ./internal/cluster ./internal/daemon
+	go vet -tags portable $(PORTABLE) ./internal/store ./internal/cluster ./internal/node/daemon
 
 lint-idioms:
 	$(call silent,go fix $(ALL_TAGS) -diff ./...,to use these newer idioms: go fix $(ALL_TAGS) ./...)

@@ -80,16 +80,16 @@ func layers() map[string][]string {
 		"api/ui":         {},
 		"api/httpconn":   {"access/security", "base/socket", "base/stack"},
 		"base/telemetry": {},
-		"bugreport":      {},
-		"observe":        {"feature/cas", "model/health", "model/key", "model/ring", "model/register", "model/inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replication/replica", "replication/coordinator", "feature/expiry", "replication/listing", "feature/quota", "model/rules", "feature/watch", "replication/repair", "replication/rebalance", "api", "model/apitypes", "access/token", "base/telemetry", "model/timing", "model/usage"},
+		"node/bugreport": {},
+		"node/observe":   {"feature/cas", "model/health", "model/key", "model/ring", "model/register", "model/inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replication/replica", "replication/coordinator", "feature/expiry", "replication/listing", "feature/quota", "model/rules", "feature/watch", "replication/repair", "replication/rebalance", "api", "model/apitypes", "access/token", "base/telemetry", "model/timing", "model/usage"},
 		"node":           {anyPackage},
 		// entry: the command line
-		"client":       {"model/errcode", "model/apitypes", "base/sleep"},
-		"archive":      {"base/atomicfile", "model/errcode", "client", "model/tarfile", "model/apitypes", "store/datadir", "model/key", "base/sleep"},
-		"config":       {"store/datadir", "model/register", "model/rules", "model/ring", "access/security", "base/textfile"},
-		"daemon":       {"access/policy", "access/secret", "access/token", "bugreport", "cluster", "config", "store/datadir", "node", "observe", "model/rules", "access/security", "base/sleep", "base/telemetry", "base/textfile"},
-		"daemon/setup": {"access/policy", "base/atomicfile", "cluster", "config", "daemon", "store/datadir", "base/exclusive", "access/security", "base/textfile"},
-		"cli":          {"base/atomicfile", "access/secret", "daemon", "daemon/setup", "model/tarfile", "model/errcode", "model/health", "model/key", "access/invite", "access/policy", "access/token", "feature/quota", "model/rules", "archive", "client", "config", "api/admin", "model/apitypes", "model/overview", "cluster", "store/datadir", "access/security", "base/telemetry", "tether", "base/textfile", "base/sleep"},
+		"client":            {"model/errcode", "model/apitypes", "base/sleep"},
+		"archive":           {"base/atomicfile", "model/errcode", "client", "model/tarfile", "model/apitypes", "store/datadir", "model/key", "base/sleep"},
+		"node/config":       {"store/datadir", "model/register", "model/rules", "model/ring", "access/security", "base/textfile"},
+		"node/daemon":       {"access/policy", "access/secret", "access/token", "node/bugreport", "cluster", "node/config", "store/datadir", "node", "node/observe", "model/rules", "access/security", "base/sleep", "base/telemetry", "base/textfile"},
+		"node/daemon/setup": {"access/policy", "base/atomicfile", "cluster", "node/config", "node/daemon", "store/datadir", "base/exclusive", "access/security", "base/textfile"},
+		"cli":               {"base/atomicfile", "access/secret", "node/daemon", "node/daemon/setup", "model/tarfile", "model/errcode", "model/health", "model/key", "access/invite", "access/policy", "access/token", "feature/quota", "model/rules", "archive", "client", "node/config", "api/admin", "model/apitypes", "model/overview", "cluster", "store/datadir", "access/security", "base/telemetry", "tether", "base/textfile", "base/sleep"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":                  {anyPackage},
 		"replication/replica/replicatest": {anyPackage},
@@ -109,8 +109,8 @@ func layers() map[string][]string {
 		"testing/freeport":                {},
 		"tools/chaos":                     {anyPackage},
 		// tools
-		"tools/promql":     {"base/telemetry", "observe"},
-		"tools/dashboards": {"model/health", "base/telemetry", "observe"},
+		"tools/promql":     {"base/telemetry", "node/observe"},
+		"tools/dashboards": {"model/health", "base/telemetry", "node/observe"},
 		// end-to-end test suites
 		"testing/observability": {anyPackage},
 		"testing/clients":       {anyPackage},
@@ -129,11 +129,11 @@ func testPackages() []string {
 // allowedImporters restricts third-party dependencies. It maps an import path prefix to the only packages that may
 // import it. The packages listed by testPackages are exempt.
 func allowedImporters() map[string][]string {
-	telemetry := []string{"base/telemetry", "observe", "node"}
+	telemetry := []string{"base/telemetry", "node/observe", "node"}
 	return map[string][]string{
-		"github.com/prometheus/":          append([]string{"bugreport"}, telemetry...),
+		"github.com/prometheus/":          append([]string{"node/bugreport"}, telemetry...),
 		"go.opentelemetry.io/":            telemetry,
-		"github.com/hashicorp/go-hclog":   append([]string{"daemon", "bugreport"}, telemetry...),
+		"github.com/hashicorp/go-hclog":   append([]string{"node/daemon", "node/bugreport"}, telemetry...),
 		"go.etcd.io/":                     {"cluster"},
 		"go.uber.org/zap":                 {"cluster"},
 		"google.golang.org/grpc":          {"peer", "peer/wire", "cluster", "base/telemetry"},

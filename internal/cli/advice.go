@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // withAdvice says which flag or variable would get a refused request through.

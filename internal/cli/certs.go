@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/daemon"
+	"github.com/estorajed/estorajed/internal/node/daemon"
 
 	"github.com/estorajed/estorajed/internal/access/security"
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // defaultCertsFolder is the default output folder of 'estorajed certs'. The -certs flag overrides it.

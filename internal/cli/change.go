@@ -12,7 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/admin"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 const changeTimeout = 25 * time.Second // longer than the node's own time limit for a command

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/estorajed/estorajed/internal/daemon"
+	"github.com/estorajed/estorajed/internal/node/daemon"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // checkConfig prints the settings that a node would use, or the first mistake in them.

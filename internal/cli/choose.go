@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // headStart is how long a node may take to answer before the next one of -url is asked, too.

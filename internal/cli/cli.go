@@ -15,11 +15,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/daemon"
-	"github.com/estorajed/estorajed/internal/daemon/setup"
+	"github.com/estorajed/estorajed/internal/node/daemon"
+	"github.com/estorajed/estorajed/internal/node/daemon/setup"
 
 	"github.com/estorajed/estorajed/internal/base/telemetry"
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 	"github.com/estorajed/estorajed/internal/tether"
 )

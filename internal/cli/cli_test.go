@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // parsed parses a command line. Its words of the form ESTORAJED_NAME=value are the environment.

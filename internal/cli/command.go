@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // A command is one row of the table in commands.go. The rows drive the parsing of the command line, the help, the

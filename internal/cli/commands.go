@@ -3,7 +3,7 @@ package cli
 import (
 	"slices"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // commandGroups returns all commands, in groups.

@@ -1,6 +1,6 @@
 package cli
 
-import "github.com/estorajed/estorajed/internal/config"
+import "github.com/estorajed/estorajed/internal/node/config"
 
 // everydayCommands returns the rows of the commands that the help shows first.
 func everydayCommands() []command {

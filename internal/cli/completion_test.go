@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // choices returns the allowed values of a flag that accepts only a fixed set, and nil for any other flag. It sets an

@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"github.com/estorajed/estorajed/internal/archive"
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // export writes the keys as an archive to a file or to standard output, or as files into a folder.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // get writes a key's value to a file, or to standard output.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // A guess finds the line that somebody meant who has typed get, put, cp, rm or ls as for another program.

@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // Layout of the help, in characters.

@@ -6,8 +6,8 @@ import (
 	"os"
 
 	"github.com/estorajed/estorajed/internal/archive"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/tarfile"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // importBackup stores the keys of an archive or a folder.

@@ -8,15 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/daemon"
-	"github.com/estorajed/estorajed/internal/daemon/setup"
+	"github.com/estorajed/estorajed/internal/node/daemon"
+	"github.com/estorajed/estorajed/internal/node/daemon/setup"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 

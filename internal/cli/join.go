@@ -13,17 +13,17 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/daemon/setup"
+	"github.com/estorajed/estorajed/internal/node/daemon/setup"
 
 	"github.com/estorajed/estorajed/internal/access/invite"
 	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/overview"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // printInvitation prints the line with which one machine joins.

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // This file has what get, put, cp, rm and stat share.

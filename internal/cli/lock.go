@@ -13,12 +13,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/daemon"
+	"github.com/estorajed/estorajed/internal/node/daemon"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
 	"github.com/estorajed/estorajed/internal/tether"
 )
 

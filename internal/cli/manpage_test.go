@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // manPage returns the manual page estorajed(8), written with the man(7) macros.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 func TestTablesOfTheManualMatchTheCode(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // printedCAFile is where printed settings expect the cluster's CA, unless -cacert names a file.

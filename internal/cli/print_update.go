@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/archive"
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // updateSettings gives printed settings the present members of their cluster. All else in the file stays.

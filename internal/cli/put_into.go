@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // putInto stores files under their names, one after the other. It goes on after a condition that does not hold, and

@@ -12,8 +12,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // record tells the cluster of a backup or a balancer's certificate, so that it watches them.

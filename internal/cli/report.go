@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 const reportTimeout = time.Minute

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/daemon"
+	"github.com/estorajed/estorajed/internal/node/daemon"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // renderManPage renders a manual page with groff, for a terminal so wide that no line wraps.

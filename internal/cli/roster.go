@@ -16,8 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/base/atomicfile"
 
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // A roster names the members that a cluster had at some time. Through them, a command finds the cluster when the nodes

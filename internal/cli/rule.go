@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 const ruleExample = "rule -expire ci/=30d,renew -quota ci/=200GiB,evict"

@@ -13,9 +13,9 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/secret"
 	"github.com/estorajed/estorajed/internal/access/security"
-	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/daemon"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
+	"github.com/estorajed/estorajed/internal/node/daemon"
 )
 
 // writeSecret writes the file of -secret, unless it exists, and prints its line with export.

@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/security"
-	"github.com/estorajed/estorajed/internal/daemon/setup"
+	"github.com/estorajed/estorajed/internal/node/daemon/setup"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // A machine is this one, while init or join makes it a node.

@@ -14,16 +14,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/daemon"
+	"github.com/estorajed/estorajed/internal/node/daemon"
 
 	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/archive"
 	"github.com/estorajed/estorajed/internal/base/textfile"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/node/config"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 

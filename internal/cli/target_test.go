@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/security"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 func targetOf(t *testing.T, line string) *target {

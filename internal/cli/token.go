@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/daemon"
+	"github.com/estorajed/estorajed/internal/node/daemon"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 const tokenExample = "token shop -read= -write=orders/"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/bugreport"
+	"github.com/estorajed/estorajed/internal/node/bugreport"
 )
 
 const bugReportTimeout = 10 * time.Second // for the answers of the other nodes

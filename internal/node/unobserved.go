@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/feature/cas"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/node/observe"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/replication/coordinator"
 	"github.com/estorajed/estorajed/internal/replication/listing"

@@ -12,7 +12,7 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/table"
 
 	"github.com/estorajed/estorajed/internal/model/health"
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/node/observe"
 )
 
 // Panels encode a node's state as a number, normally an index into observe.States. These two extra numbers are for

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/node/observe"
 )
 
 const readmePath = "../../../dashboards/README.md"

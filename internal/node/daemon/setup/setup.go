@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/base/atomicfile"
 	"github.com/estorajed/estorajed/internal/base/textfile"
-	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/daemon"
+	"github.com/estorajed/estorajed/internal/node/config"
+	"github.com/estorajed/estorajed/internal/node/daemon"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 

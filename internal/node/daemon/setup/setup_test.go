@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 func TestFactsDecideTheState(t *testing.T) {

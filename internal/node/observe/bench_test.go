@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/node/observe"
 )
 
 // BenchmarkUnsampledPut measures the telemetry overhead of an unsampled put. Every request pays this cost.

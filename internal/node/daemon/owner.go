@@ -14,7 +14,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/textfile"
 
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/node/config"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/node/observe"
 )
 
 func TestClusterEventsAreLogged(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/estorajed/estorajed/internal/base/telemetry"
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/node/observe"
 )
 
 // seriesBudget is the maximum number of series that one node may export, including classic buckets. Per-peer metrics

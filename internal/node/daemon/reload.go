@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/model/rules"
+	"github.com/estorajed/estorajed/internal/node/config"
 )
 
 // A reloader handles SIGHUP: it reads the configuration again, and the node applies the settings that can change while

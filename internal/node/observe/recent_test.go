@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/node/observe"
 	"github.com/estorajed/estorajed/internal/replication/listing"
 )
 

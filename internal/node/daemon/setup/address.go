@@ -15,8 +15,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/exclusive"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/daemon"
+	"github.com/estorajed/estorajed/internal/node/config"
+	"github.com/estorajed/estorajed/internal/node/daemon"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 

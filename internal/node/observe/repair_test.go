@@ -8,7 +8,7 @@ import (
 	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/model/inventory"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/node/observe"
 	"github.com/estorajed/estorajed/internal/replication/repair"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/node/observe"
 	"github.com/estorajed/estorajed/internal/replication/replica"
 	"github.com/estorajed/estorajed/internal/replication/replica/replicatest"
 	"github.com/estorajed/estorajed/internal/store"
