@@ -41,7 +41,7 @@ TOOL      := go tool -modfile=.ci/tools.mod
 PLATFORMS ?= linux/386 linux/arm darwin/arm64 darwin/amd64
 CROSS     := -gcflags='all=-N -l -dwarf=false -c=1'
 # The packages that have a portable way beside Linux's. The build tag 'portable' selects it on Linux.
-PORTABLE  := ./internal/archive ./internal/store/disk ./internal/store/datadir ./internal/base/exclusive ./internal/base/socket
+PORTABLE  := ./internal/cli/archive ./internal/store/disk ./internal/store/datadir ./internal/base/exclusive ./internal/base/socket
 # The packages of 'make test'. The bench and the chaos campaign need Linux. The slowest start first.
 SLOWEST   := $(addprefix ./internal/,testing/acceptance store)
 TESTED     = $(SLOWEST) $(filter-out $(SLOWEST) $(if $(filter linux,$(shell go env GOOS)),,%/bench %/chaos),$(EVERY))

@@ -57,7 +57,7 @@ func layers() map[string][]string {
 		"access/secret":   {"access/policy", "access/token", "access/security", "base/textfile"},
 		"base/socket":     {},
 		"base/textfile":   {},
-		"tether":          {},
+		"cli/tether":      {},
 		// services: the logic; each service reaches the mechanisms only through interfaces of its own
 		"replication/replica":     {"model/key", "model/ring", "model/register", "model/inventory", "store/hang", "base/sleep", "model/timing"},
 		"replication/listing":     {"model/key", "model/ring", "model/register", "model/inventory", "base/sleep", "model/timing"},
@@ -84,12 +84,12 @@ func layers() map[string][]string {
 		"node/observe":   {"feature/cas", "model/health", "model/key", "model/ring", "model/register", "model/inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replication/replica", "replication/coordinator", "feature/expiry", "replication/listing", "feature/quota", "model/rules", "feature/watch", "replication/repair", "replication/rebalance", "api", "model/apitypes", "access/token", "base/telemetry", "model/timing", "model/usage"},
 		"node":           {anyPackage},
 		// entry: the command line
-		"client":            {"model/errcode", "model/apitypes", "base/sleep"},
-		"archive":           {"base/atomicfile", "model/errcode", "client", "model/tarfile", "model/apitypes", "store/datadir", "model/key", "base/sleep"},
+		"cli/client":        {"model/errcode", "model/apitypes", "base/sleep"},
+		"cli/archive":       {"base/atomicfile", "model/errcode", "cli/client", "model/tarfile", "model/apitypes", "store/datadir", "model/key", "base/sleep"},
 		"node/config":       {"store/datadir", "model/register", "model/rules", "model/ring", "access/security", "base/textfile"},
 		"node/daemon":       {"access/policy", "access/secret", "access/token", "node/bugreport", "cluster", "node/config", "store/datadir", "node", "node/observe", "model/rules", "access/security", "base/sleep", "base/telemetry", "base/textfile"},
 		"node/daemon/setup": {"access/policy", "base/atomicfile", "cluster", "node/config", "node/daemon", "store/datadir", "base/exclusive", "access/security", "base/textfile"},
-		"cli":               {"base/atomicfile", "access/secret", "node/daemon", "node/daemon/setup", "model/tarfile", "model/errcode", "model/health", "model/key", "access/invite", "access/policy", "access/token", "feature/quota", "model/rules", "archive", "client", "node/config", "api/admin", "model/apitypes", "model/overview", "cluster", "store/datadir", "access/security", "base/telemetry", "tether", "base/textfile", "base/sleep"},
+		"cli":               {"base/atomicfile", "access/secret", "node/daemon", "node/daemon/setup", "model/tarfile", "model/errcode", "model/health", "model/key", "access/invite", "access/policy", "access/token", "feature/quota", "model/rules", "cli/archive", "cli/client", "node/config", "api/admin", "model/apitypes", "model/overview", "cluster", "store/datadir", "access/security", "base/telemetry", "cli/tether", "base/textfile", "base/sleep"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":                  {anyPackage},
 		"replication/replica/replicatest": {anyPackage},

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/node/config"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/admin"
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/node/config"
 )
 

@@ -19,9 +19,9 @@ import (
 	"github.com/estorajed/estorajed/internal/node/daemon/setup"
 
 	"github.com/estorajed/estorajed/internal/base/telemetry"
+	"github.com/estorajed/estorajed/internal/cli/tether"
 	"github.com/estorajed/estorajed/internal/node/config"
 	"github.com/estorajed/estorajed/internal/store/datadir"
-	"github.com/estorajed/estorajed/internal/tether"
 )
 
 // Exit codes.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/cli/archive"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/rules"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/cli/archive"
 	"github.com/estorajed/estorajed/internal/node/config"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/rules"
 )

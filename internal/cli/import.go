@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/cli/archive"
 	"github.com/estorajed/estorajed/internal/model/tarfile"
 	"github.com/estorajed/estorajed/internal/node/config"
 )

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/archive"
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/archive"
+	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/cli/archive"
 )
 
 // inTurn serves the key k with one handler after the other, and repeats the last. It counts those requests.

@@ -16,10 +16,10 @@ import (
 	"github.com/estorajed/estorajed/internal/node/daemon"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/client"
+	"github.com/estorajed/estorajed/internal/cli/tether"
 	"github.com/estorajed/estorajed/internal/model/rules"
 	"github.com/estorajed/estorajed/internal/node/config"
-	"github.com/estorajed/estorajed/internal/tether"
 )
 
 const (

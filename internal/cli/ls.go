@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/archive"
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/archive"
+	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 

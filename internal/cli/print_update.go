@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/cli/archive"
 	"github.com/estorajed/estorajed/internal/node/config"
 )
 

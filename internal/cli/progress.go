@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/archive"
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/cli/archive"
 	"github.com/estorajed/estorajed/internal/model/rules"
 )
 

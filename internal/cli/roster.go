@@ -15,7 +15,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/atomicfile"
 
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/node/config"
 )

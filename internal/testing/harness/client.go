@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/client"
 )
 
 // RequestTimeout is the timeout of one request; the daemon's own timeouts are shorter.

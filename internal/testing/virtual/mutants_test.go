@@ -30,7 +30,7 @@ const (
 	putFile      = "replication/replica/put.go"
 	fenceFile    = "feature/tfstate/fence.go"
 	keeperFile   = "feature/versions/versions.go"
-	planFile     = "archive/restore_plan.go"
+	planFile     = "cli/archive/restore_plan.go"
 	unseenFile   = "feature/quota/unseen.go"
 	stageFile    = "store/stage.go"
 )

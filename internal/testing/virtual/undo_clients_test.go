@@ -12,7 +12,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	httpclient "github.com/estorajed/estorajed/internal/client"
+	httpclient "github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/feature/quota"
 	"github.com/estorajed/estorajed/internal/model/key"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	httpclient "github.com/estorajed/estorajed/internal/client"
+	httpclient "github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/rules"
 )

@@ -10,7 +10,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/feature/quota"
 	"github.com/estorajed/estorajed/internal/model/key"
 )

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/errcode"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 )
 

@@ -14,11 +14,11 @@ import (
 type mutant struct{ name, file, old, new, caughtBy string }
 
 var mutants = []mutant{
-	{"import accepts a cut archive", "archive/backup.go", "		if err == io.EOF {\n			return nil", "		if err == io.EOF || errors.Is(err, tarfile.ErrCut) {\n			return nil", "TestImportRefusesAnArchiveCutAtAnyBlock"},
+	{"import accepts a cut archive", "cli/archive/backup.go", "		if err == io.EOF {\n			return nil", "		if err == io.EOF || errors.Is(err, tarfile.ErrCut) {\n			return nil", "TestImportRefusesAnArchiveCutAtAnyBlock"},
 	{"a value's checksum is not checked", "model/tarfile/tarfile.go", "c.sum.Sum64() != c.want", "false", "TestImportNeverStoresAWrongValue"},
-	{"an export goes on in another cluster", "archive/export.go", "b.Cluster != d.first.Cluster", "false", "TestFailedExportLeavesNoValidArchive"},
-	{"a resumed export starts again", "archive/export.go", "		d.query.After = m.Key\n", "", "TestExportResumesWhereverTheStreamIsCut"},
-	{"delete takes a version that it has not counted", "archive/delete.go", `if d.ETag != "" {`, "if false {", "TestDeleteTouchesOnlyWhatWasCounted"},
+	{"an export goes on in another cluster", "cli/archive/export.go", "b.Cluster != d.first.Cluster", "false", "TestFailedExportLeavesNoValidArchive"},
+	{"a resumed export starts again", "cli/archive/export.go", "		d.query.After = m.Key\n", "", "TestExportResumesWhereverTheStreamIsCut"},
+	{"delete takes a version that it has not counted", "cli/archive/delete.go", `if d.ETag != "" {`, "if false {", "TestDeleteTouchesOnlyWhatWasCounted"},
 }
 
 func (m mutant) changes() []mutation.Change {
@@ -28,7 +28,7 @@ func (m mutant) changes() []mutation.Change {
 func TestMutants(t *testing.T) {
 	for _, m := range mutation.Select(t, mutants, mutant.changes) {
 		t.Run(m.name, func(t *testing.T) {
-			out, _ := mutation.Run(t, "archive", mutation.Build(t, "archive", m.changes()...), "^"+m.caughtBy+"$", time.Minute)
+			out, _ := mutation.Run(t, "cli/archive", mutation.Build(t, "cli/archive", m.changes()...), "^"+m.caughtBy+"$", time.Minute)
 			if !strings.Contains(out, "--- FAIL: "+m.caughtBy) {
 				t.Errorf("%s does not catch the bug:\n%s", m.caughtBy, out)
 			}
