@@ -339,10 +339,10 @@ lint-modules:
 rewrite: ## regenerate golden files and the tables in the .md pages; review the diff afterwards
 	go test $$(grep -rl --include='*_test.go' '"rewrite"' cmd internal | xargs -n 1 dirname | sort -u | sed 's|^|./|') -rewrite
 
-proto: ## the code of the messages between nodes, from internal/peer/wire/peer.proto (needs protoc)
+proto: ## the code of the messages between nodes, from internal/cluster/peer/wire/peer.proto (needs protoc)
 	@plugins=$$(mktemp -d) && trap 'rm -rf "$$plugins"' EXIT && \
 		go build -modfile=.ci/tools.mod -o "$$plugins/" google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc && \
-		PATH="$$plugins:$$PATH" protoc --go_out=paths=source_relative:. --go-grpc_out=paths=source_relative:. internal/peer/wire/peer.proto
+		PATH="$$plugins:$$PATH" protoc --go_out=paths=source_relative:. --go-grpc_out=paths=source_relative:. internal/cluster/peer/wire/peer.proto
 
 reproducible: build ## build a clean clone elsewhere: the same commit must give the same bytes
 	@clone=$$(mktemp -d) && trap 'rm -rf "$$clone"' EXIT && \

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/cluster/peer"
 	"github.com/estorajed/estorajed/internal/model/health"
-	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/store/hang"
 )
 

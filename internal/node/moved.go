@@ -11,7 +11,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/peer"
+	"github.com/estorajed/estorajed/internal/cluster/peer"
 )
 
 // A node that starts at a new address has either moved, or is a clone: its directory is a copy of one that is still in

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/cluster/peer"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/peer"
 )
 
 // report returns what this node says of itself in each heartbeat. The node must know its cluster.

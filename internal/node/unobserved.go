@@ -8,10 +8,10 @@ import (
 	"os"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/cluster/peer"
 	"github.com/estorajed/estorajed/internal/feature/cas"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/node/observe"
-	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/replication/coordinator"
 	"github.com/estorajed/estorajed/internal/replication/listing"
 	"github.com/estorajed/estorajed/internal/replication/repair"

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/cluster/peer"
 	"github.com/estorajed/estorajed/internal/feature/cas"
 	"github.com/estorajed/estorajed/internal/feature/expiry"
 	"github.com/estorajed/estorajed/internal/feature/watch"
@@ -12,7 +13,6 @@ import (
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
-	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/replication/coordinator"
 	"github.com/estorajed/estorajed/internal/replication/listing"
 	"github.com/estorajed/estorajed/internal/replication/replica"

@@ -5,9 +5,9 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/base/telemetry"
+	"github.com/estorajed/estorajed/internal/cluster/peer"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/replication/coordinator"
 	"github.com/estorajed/estorajed/internal/replication/repair"
 	"github.com/estorajed/estorajed/internal/store"

@@ -10,9 +10,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/estorajed/estorajed/internal/base/telemetry"
+	"github.com/estorajed/estorajed/internal/cluster/peer"
 	"github.com/estorajed/estorajed/internal/feature/expiry"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/peer"
 )
 
 // resultOf maps err to an index into Results.Values. An error wraps its causes and may match several checks, so the

@@ -2,7 +2,7 @@ package observe
 
 import (
 	"github.com/estorajed/estorajed/internal/base/telemetry"
-	"github.com/estorajed/estorajed/internal/peer"
+	"github.com/estorajed/estorajed/internal/cluster/peer"
 )
 
 func (f *families) peer() []telemetry.Metric {

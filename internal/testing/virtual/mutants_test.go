@@ -113,7 +113,7 @@ var accessMutants = []mutant{
 	{"a stream outlasts its token", oneChange("access/admit.go", "			h.config.Apply(h.Rules())\n", "")},
 	{"an invitation is not used up", oneChange("access/invite/invite.go", "v.admit(r, true)", "v.admit(r, false)")},
 	{"a lone node waits for no call", oneChange("replication/rollback/rollback.go", "len(c.Probes) == 0 && !c.IsLocal", "false")},
-	{"a call does not stop an old image", oneChange("peer/progress.go", "		return k.RollbackReason(stored)\n", "		return \"\"\n")},
+	{"a call does not stop an old image", oneChange("cluster/peer/progress.go", "		return k.RollbackReason(stored)\n", "		return \"\"\n")},
 }
 
 // TestMutants checks that every mutant is caught.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/cluster/peer"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/peer"
 )
 
 // The heartbeat interval and timeout.
