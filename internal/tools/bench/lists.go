@@ -17,18 +17,10 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// The targets for lists and exports.
 const (
-	pageTarget        = 20 * time.Millisecond
-	streamTarget      = 5 * time.Second // for a million keys
-	exportToTarTarget = 1.0 / 3
-)
-
-const (
-	pageKeys             = 1000
-	exportP99RatioTarget = 2 // highest ratio of the clients' p99 during exports to the usual one
-	pagesMeasured        = 200
-	exportedValues       = 500 // keys with large values
+	pageKeys       = 1000
+	pagesMeasured  = 200
+	exportedValues = 500 // keys with large values
 )
 
 // measureLists measures lists in a cluster of two sizes, and exports of small and of large values.
@@ -38,8 +30,8 @@ func (b *bench) measureLists(ctx context.Context) error {
 		return err
 	}
 	defer stop()
-	fmt.Printf("| keys | page of %d, ms: median, p99 | target | whole list, s | target | largest resident set, MiB: before, during the list | list as JSON, s | du, s | its resident set, MiB |\n", pageKeys)
-	fmt.Println("| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
+	fmt.Printf("| keys | page of %d, ms: median, p99 | whole list, s | largest resident set, MiB: before, during the list | list as JSON, s | du, s | its resident set, MiB |\n", pageKeys)
+	fmt.Println("| ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	if err := r.printListRow(ctx); err != nil {
 		return err
 	}
@@ -64,9 +56,9 @@ func (b *bench) measureLists(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Println("\n| keys | value, bytes | export, s | tar, s | rate, to that of tar | target |\n| ---: | ---: | ---: | ---: | ---: | ---: |")
+	fmt.Println("\n| keys | value, bytes | export, s | tar, s | rate, to that of tar |\n| ---: | ---: | ---: | ---: | ---: |")
 	fmt.Println(small + "\n" + large)
-	fmt.Printf("\n| operation, %d connections | usual p99, ms | p99 during exports, ms | ratio | target |\n| --- | ---: | ---: | ---: | ---: |\n", lightConns)
+	fmt.Printf("\n| operation, %d connections | usual p99, ms | p99 during exports, ms | ratio |\n| --- | ---: | ---: | ---: |\n", lightConns)
 	fmt.Println(strings.Join(latencyRows, "\n"))
 	return nil
 }
@@ -95,8 +87,8 @@ func (r *refiller) printListRow(ctx context.Context) error {
 		return err
 	}
 	du, err := r.duCells(ctx, c, r.keys)
-	fmt.Printf("| %d | **%.1f**, %.1f | %.0f | **%.2f** | %.1f | %d, %d | %s |\n", r.keys, millis(pages.P50), millis(pages.P99), millis(pageTarget),
-		whole.Seconds(), streamTarget.Seconds()*float64(r.keys)/1e6, before>>20, during>>20, du)
+	fmt.Printf("| %d | **%.1f**, %.1f | **%.2f** | %d, %d | %s |\n", r.keys, millis(pages.P50), millis(pages.P99),
+		whole.Seconds(), before>>20, during>>20, du)
 	return err
 }
 
@@ -192,7 +184,7 @@ func (r *refiller) exportRow(ctx context.Context) (string, error) {
 		}
 		exports, tars, ratios = append(exports, export), append(tars, tar), append(ratios, tar/export)
 	}
-	return fmt.Sprintf("| %d | %d | %.2f | %.2f | **%.2f** | %.2f |", r.keys, r.valueSize, median(exports), median(tars), median(ratios), exportToTarTarget), nil
+	return fmt.Sprintf("| %d | %d | %.2f | %.2f | **%.2f** |", r.keys, r.valueSize, median(exports), median(tars), median(ratios)), nil
 }
 
 func (r *refiller) timeExport(ctx context.Context) (seconds float64, err error) {
@@ -235,7 +227,7 @@ func (r *refiller) exportLatencyRows(ctx context.Context) (rows []string, err er
 		return nil, err
 	}
 	for method := range strings.FieldsSeq(loadMethods) {
-		rows = append(rows, fmt.Sprintf("| %s | %.1f | %.1f | **%.2f** | %d |", method, usual.p99(method), during.p99(method), during.p99(method)/usual.p99(method), exportP99RatioTarget))
+		rows = append(rows, fmt.Sprintf("| %s | %.1f | %.1f | **%.2f** |", method, usual.p99(method), during.p99(method), during.p99(method)/usual.p99(method)))
 	}
 	return rows, nil
 }

@@ -14,14 +14,6 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// The targets for a node with a million keys: startup time after a clean stop, startup time after a kill, and memory
-// use.
-const (
-	cleanStartTarget = 3 * time.Second
-	crashStartTarget = 5 * time.Second
-	memoryTarget     = 120 << 20 // bytes of resident set
-)
-
 const (
 	manyKeysConns      = 128
 	restarts           = 3                // timed restarts of each kind (clean, after a kill); the median is reported
@@ -38,11 +30,11 @@ func (b *bench) measureManyKeys(ctx context.Context) error {
 	}
 	defer removeDaemonDir(d)
 	defer d.Kill()
-	fmt.Println("| measurement | | target |\n| --- | ---: | ---: |")
+	fmt.Println("| measurement | |\n| --- | ---: |")
 	if _, err := timedStart(ctx, d); err != nil {
 		return err
 	}
-	if err := printMemoryRow(d, "resident set with 0 keys", false); err != nil {
+	if err := printMemoryRow(d, "resident set with 0 keys"); err != nil {
 		return err
 	}
 	tenth := *b
@@ -62,7 +54,7 @@ func (b *bench) measureAtSize(ctx context.Context, d *harness.Daemon, present in
 	if err := b.measureCleanRestarts(ctx, d); err != nil {
 		return err
 	}
-	if err := printMemoryRow(d, fmt.Sprintf("resident set with %d keys, after the start", b.manyKeysCount), true); err != nil {
+	if err := printMemoryRow(d, fmt.Sprintf("resident set with %d keys, after the start", b.manyKeysCount)); err != nil {
 		return err
 	}
 	if err := b.measureColdStart(ctx, d); err != nil {
@@ -71,7 +63,7 @@ func (b *bench) measureAtSize(ctx context.Context, d *harness.Daemon, present in
 	if _, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodGet, Conns: manyKeysConns, Keys: b.manyKeysCount, ValueSize: b.manyKeysValueSize, Duration: randomReadDuration}); err != nil {
 		return err
 	}
-	if err := printMemoryRow(d, fmt.Sprintf("resident set with %d keys, after %v of random reads", b.manyKeysCount, randomReadDuration), true); err != nil {
+	if err := printMemoryRow(d, fmt.Sprintf("resident set with %d keys, after %v of random reads", b.manyKeysCount, randomReadDuration)); err != nil {
 		return err
 	}
 	if err := b.measureIndexRebuild(ctx, d); err != nil {
@@ -91,21 +83,21 @@ func (b *bench) measureColdStart(ctx context.Context, d *harness.Daemon) error {
 		}
 		before, used = used, now
 	}
-	fmt.Printf("| processor time of that start and the sweep's scan | **%.1f s** | |\n", used)
+	fmt.Printf("| processor time of that start and the sweep's scan | **%.1f s** |\n", used)
 	reads, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodGet, Conns: 1, Keys: b.manyKeysCount, Count: pagesMeasured, ValueSize: b.manyKeysValueSize})
 	if err != nil {
 		return err
 	}
-	fmt.Printf("| a cold read: median, p99 | **%.2f ms**, %.1f ms | |\n", millis(reads.P50), millis(reads.P99))
+	fmt.Printf("| a cold read: median, p99 | **%.2f ms**, %.1f ms |\n", millis(reads.P50), millis(reads.P99))
 	c := clientFor(nodeURL(0, d.Ports.API))
 	defer c.CloseIdleConnections()
 	pages, err := timePages(ctx, c, b.manyKeysCount)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("| a page of %d keys: median, p99 | **%.1f ms**, %.1f ms | %v |\n", pageKeys, millis(pages.P50), millis(pages.P99), pageTarget)
+	fmt.Printf("| a page of %d keys: median, p99 | **%.1f ms**, %.1f ms |\n", pageKeys, millis(pages.P50), millis(pages.P99))
 	du, err := b.duCells(ctx, c, b.manyKeysCount)
-	fmt.Printf("| the list as JSON, s; du, s; its resident set, MiB | %s | |\n", strings.ReplaceAll(du, " |", ";"))
+	fmt.Printf("| the list as JSON, s; du, s; its resident set, MiB | %s |\n", strings.ReplaceAll(du, " |", ";"))
 	return err
 }
 
@@ -131,8 +123,8 @@ func (b *bench) measureIndexRebuild(ctx context.Context, d *harness.Daemon) erro
 	if err != nil {
 		return err
 	}
-	fmt.Printf("| rebuild of the index, with an empty page cache: time, processor time | **%.0f s**, %.0f s | |\n", time.Since(began).Seconds(), used)
-	return printMemoryRow(d, "resident set after the rebuild", true)
+	fmt.Printf("| rebuild of the index, with an empty page cache: time, processor time | **%.0f s**, %.0f s |\n", time.Since(began).Seconds(), used)
+	return printMemoryRow(d, "resident set after the rebuild")
 }
 
 // writeManyKeys writes the keys that are not yet present, and prints the write rate and the daemon's memory use.
@@ -141,8 +133,8 @@ func (b *bench) writeManyKeys(ctx context.Context, d *harness.Daemon, present in
 	if err != nil {
 		return err
 	}
-	fmt.Printf("| writing up to %d keys of %d bytes, %d connections | %.0f req/s | |\n", b.manyKeysCount, b.manyKeysValueSize, manyKeysConns, r.rate())
-	return printMemoryRow(d, fmt.Sprintf("resident set after %d keys were written", b.manyKeysCount), true)
+	fmt.Printf("| writing up to %d keys of %d bytes, %d connections | %.0f req/s |\n", b.manyKeysCount, b.manyKeysValueSize, manyKeysConns, r.rate())
+	return printMemoryRow(d, fmt.Sprintf("resident set after %d keys were written", b.manyKeysCount))
 }
 
 // measureCleanRestarts measures the time from start to ready after a clean stop. It leaves the daemon running.
@@ -159,8 +151,8 @@ func (b *bench) measureCleanRestarts(ctx context.Context, d *harness.Daemon) err
 		}
 		warmStarts = append(warmStarts, took.Seconds())
 	}
-	fmt.Printf("| SIGTERM to exit, when idle and with no drain delay | %.2f s | |\n", median(stops))
-	fmt.Printf("| start to ready after a clean stop | **%.2f s** | %v |\n", median(warmStarts), cleanStartTarget)
+	fmt.Printf("| SIGTERM to exit, when idle and with no drain delay | %.2f s |\n", median(stops))
+	fmt.Printf("| start to ready after a clean stop | **%.2f s** |\n", median(warmStarts))
 	if _, err := timedStop(ctx, d); err != nil {
 		return err
 	}
@@ -170,7 +162,7 @@ func (b *bench) measureCleanRestarts(ctx context.Context, d *harness.Daemon) err
 		return err
 	}
 	if cold {
-		fmt.Printf("| start to ready after a clean stop, with an empty page cache | %.2f s | |\n", took.Seconds())
+		fmt.Printf("| start to ready after a clean stop, with an empty page cache | %.2f s |\n", took.Seconds())
 	}
 	return nil
 }
@@ -202,20 +194,16 @@ func (b *bench) measureCrashRestarts(ctx context.Context, d *harness.Daemon) err
 		}
 		entries = append(entries, n)
 	}
-	fmt.Printf("| start to ready after kill -9 under load (%.0f journal entries replayed) | **%.2f s** | %v |\n", median(entries), median(took), crashStartTarget)
+	fmt.Printf("| start to ready after kill -9 under load (%.0f journal entries replayed) | **%.2f s** |\n", median(entries), median(took))
 	return nil
 }
 
 // printMemoryRow prints the resident set of the running daemon, and its peak since the start.
-func printMemoryRow(d *harness.Daemon, label string, hasTarget bool) error {
+func printMemoryRow(d *harness.Daemon, label string) error {
 	rss, peak, err := d.Memory()
 	if err != nil {
 		return err
 	}
-	target := ""
-	if hasTarget {
-		target = fmt.Sprintf("%d MiB", memoryTarget>>20)
-	}
-	fmt.Printf("| %s | **%d MiB** (peak %d MiB) | %s |\n", label, rss>>20, peak>>20, target)
+	fmt.Printf("| %s | **%d MiB** (peak %d MiB) |\n", label, rss>>20, peak>>20)
 	return nil
 }

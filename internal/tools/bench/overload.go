@@ -8,7 +8,6 @@ import (
 )
 
 const (
-	goodputTarget       = 0.8              // fraction of the peak rate that must remain under overload
 	minOverloadDuration = 10 * time.Second // minimum duration of an overload; allows time for all clients to connect
 	recoveryDuration    = 2 * time.Second  // how long recovery is measured after an overload
 	optimalConns        = 128              // connections at which three nodes on one core are near their peak rate
@@ -26,8 +25,8 @@ func (b *bench) measureOverloads(ctx context.Context) error {
 		return err
 	}
 	defer stop()
-	fmt.Printf("| operation | connections | peak req/s (%d connections) | req/s | ratio to peak | target | turned away/s | p99, ms | ratio to peak after the overload | largest resident set, MiB |\n", optimalConns)
-	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
+	fmt.Printf("| operation | connections | peak req/s (%d connections) | req/s | ratio to peak | turned away/s | p99, ms | ratio to peak after the overload | largest resident set, MiB |\n", optimalConns)
+	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		for _, conns := range overloadConns() {
 			if err := b.measureOverload(ctx, s, method, conns); err != nil {
@@ -67,7 +66,7 @@ func (b *bench) measureOverload(ctx context.Context, s *side, method string, con
 	if err != nil {
 		return err
 	}
-	fmt.Printf("| %s | %d | %.0f | %.0f | **%.2f** | %.1f | %.0f | %.0f | %.2f | %d |\n", method, conns, median(peakRates), median(overloadRates), median(overloadRatios), goodputTarget,
+	fmt.Printf("| %s | %d | %.0f | %.0f | **%.2f** | %.0f | %.0f | %.2f | %d |\n", method, conns, median(peakRates), median(overloadRates), median(overloadRatios),
 		median(shedRates), median(p99s), median(recoveryRatios), maxRSS>>20)
 	return nil
 }

@@ -16,13 +16,11 @@ import (
 )
 
 const (
-	cacheQuota         = 256 << 20
-	cacheTurnovers     = 10
-	cacheKeys          = 4000 // their values are about fifteen times the quota
-	cacheValueMin      = 4 << 10
-	cacheValueMax      = 8 << 20
-	hitsToLRUTarget    = 0.9
-	countingCostTarget = 1.03
+	cacheQuota     = 256 << 20
+	cacheTurnovers = 10
+	cacheKeys      = 4000 // their values are about fifteen times the quota
+	cacheValueMin  = 4 << 10
+	cacheValueMax  = 8 << 20
 )
 
 // measureQuotas compares a cache that evicts with an exact LRU, and writes under a quota with writes under none.
@@ -38,7 +36,7 @@ func (b *bench) measureQuotas(ctx context.Context) error {
 		}
 		results = append(results, c)
 	}
-	fmt.Printf("\n| processor time per POST under a quota, to that under none | target |\n| ---: | ---: |\n| %s | %.2f |\n", formatRatio(1, results...), countingCostTarget)
+	fmt.Printf("\n| processor time per POST under a quota, to that under none |\n| ---: |\n| %s |\n", formatRatio(1, results...))
 	return nil
 }
 
@@ -106,8 +104,8 @@ func (b *bench) printCacheRow(ctx context.Context) error {
 		n, _, _ := sumSeries(text, "estorajed_expiry_renewals_total", "")
 		renewals += n
 	}
-	fmt.Println("| reads | hits | hits of an exact LRU | ratio | target | writes | refused | renewals |\n| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
-	fmt.Printf("| %d | %d | %d | **%.2f** | %.2f | %d | %d | %.0f |\n", reads, hits, exactHits, float64(hits)/float64(exactHits), hitsToLRUTarget, writes, refused, renewals)
+	fmt.Println("| reads | hits | hits of an exact LRU | ratio | writes | refused | renewals |\n| ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
+	fmt.Printf("| %d | %d | %d | **%.2f** | %d | %d | %.0f |\n", reads, hits, exactHits, float64(hits)/float64(exactHits), writes, refused, renewals)
 	return nil
 }
 

@@ -13,14 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The targets for refilling an empty disk.
-const (
-	refillToWritesTarget = 1                     // lowest ratio of the refill's rate to the rate at which clients wrote the keys
-	refillToTarTarget    = 0.4                   // lowest ratio of the refill's rate to that of tar, for large values
-	loadedP99Target      = 50 * time.Millisecond // at the lowest of loadedRates
-	fewKeysTarget        = 20 * time.Second
-)
-
 const largeValueSize = 1 << 20
 
 // A rebuildCase is one measurement of the part 'rebuild'. Each case has a cluster of its own.
@@ -68,10 +60,10 @@ func parseRebuildCases(text string) (cases []rebuildCase, err error) {
 }
 
 // A rebuildReport holds the rows of the tables that follow the table of refills.
-type rebuildReport struct{ verdicts, latencies []string }
+type rebuildReport struct{ figures, latencies []string }
 
-func (r *rebuildReport) addVerdict(c *refiller, figure, format string, value float64, target string) {
-	r.verdicts = append(r.verdicts, fmt.Sprintf("| %s | %s | **"+format+"** | %s |", c.name, figure, value, target))
+func (r *rebuildReport) addFigure(c *refiller, figure, format string, value float64) {
+	r.figures = append(r.figures, fmt.Sprintf("| %s | %s | **"+format+"** |", c.name, figure, value))
 }
 
 // measureRebuild measures how fast a node with an empty disk gets its copies back, and what clients notice of it.
@@ -86,12 +78,12 @@ func (b *bench) measureRebuild(ctx context.Context) error {
 			return fmt.Errorf("case %s: %w", c.name, err)
 		}
 	}
-	if len(report.verdicts) > 0 {
-		fmt.Println("\n| case | figure | | target |\n| --- | --- | ---: | ---: |")
-		fmt.Println(strings.Join(report.verdicts, "\n"))
+	if len(report.figures) > 0 {
+		fmt.Println("\n| case | figure | |\n| --- | --- | ---: |")
+		fmt.Println(strings.Join(report.figures, "\n"))
 	}
 	if len(report.latencies) > 0 {
-		fmt.Println("\n| case | requests a second | refill, to that of an idle cluster | target | p99, ms | target | failed |\n| --- | ---: | ---: | ---: | ---: | ---: | ---: |")
+		fmt.Println("\n| case | requests a second | refill, to that of an idle cluster | p99, ms | failed |\n| --- | ---: | ---: | ---: | ---: |")
 		fmt.Println(strings.Join(report.latencies, "\n"))
 	}
 	return nil
@@ -110,7 +102,7 @@ func (b *bench) measureRebuildCase(ctx context.Context, c rebuildCase, report *r
 func (r *refiller) measureTime(ctx context.Context, report *rebuildReport) error {
 	took, err := r.refill(ctx, r.name, pause)
 	if err == nil {
-		report.addVerdict(r, "time, s", "%.1f", took.Seconds(), fmt.Sprint("at most ", fewKeysTarget.Seconds()))
+		report.addFigure(r, "time, s", "%.1f", took.Seconds())
 	}
 	return err
 }
@@ -120,7 +112,7 @@ func (r *refiller) measureRate(ctx context.Context, report *rebuildReport) error
 	took, err := r.refill(ctx, r.name, pause)
 	if err == nil {
 		ratio := r.written.Elapsed.Seconds() / took.Seconds()
-		report.addVerdict(r, "rate, to that of the clients' writes", "%.2f", ratio, fmt.Sprint("at least ", refillToWritesTarget))
+		report.addFigure(r, "rate, to that of the clients' writes", "%.2f", ratio)
 	}
 	return err
 }
@@ -134,7 +126,7 @@ func (r *refiller) measureAgainstTar(ctx context.Context, report *rebuildReport)
 	took, err := r.refill(ctx, r.name, pause)
 	if err == nil {
 		figure := fmt.Sprintf("rate, to that of tar and sync (%.1f s)", tar.Seconds())
-		report.addVerdict(r, figure, "%.2f", tar.Seconds()/took.Seconds(), fmt.Sprint("at least ", refillToTarTarget))
+		report.addFigure(r, figure, "%.2f", tar.Seconds()/took.Seconds())
 	}
 	return err
 }
@@ -158,11 +150,8 @@ func (r *refiller) timeTar(ctx context.Context) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-// loadedRates are the clients' requests a second, each with the lowest ratio of a refill's rate to that without them.
-var loadedRates = []struct {
-	perSecond int
-	target    float64
-}{{300, 0.6}, {2000, 0.3}}
+// loadedRates are the clients' requests a second.
+var loadedRates = []int{300, 2000}
 
 // measureUnderLoad compares refills beside clients with one on an idle cluster. The clients read and write small values
 // at the two sources, at a fixed rate. Each refill counts from its first key.
@@ -180,13 +169,13 @@ func (r *refiller) measureUnderLoad(ctx context.Context, report *rebuildReport) 
 		return err
 	}
 	idle := r.copiedFor
-	for i, rate := range loadedRates {
+	for _, rate := range loadedRates {
 		if err := r.awaitIdle(ctx); err != nil {
 			return err
 		}
 		var during tally
-		stop := clients.start(ctx, rate.perSecond, readsAndWrites)
-		_, err := r.refill(ctx, fmt.Sprint(r.name, ", ", rate.perSecond, " a second"), func(ctx context.Context) error {
+		stop := clients.start(ctx, rate, readsAndWrites)
+		_, err := r.refill(ctx, fmt.Sprint(r.name, ", ", rate, " a second"), func(ctx context.Context) error {
 			switch c, _ := r.fetchCopies(newNode); {
 			case c.keys <= r.keptKeys():
 				clients.take() // the wait for the first key would make the p99 look better than it is
@@ -202,12 +191,8 @@ func (r *refiller) measureUnderLoad(ctx context.Context, report *rebuildReport) 
 		if during.sent == 0 {
 			during = clients.take()
 		}
-		p99Target := "-"
-		if i == 0 {
-			p99Target = fmt.Sprint(loadedP99Target.Milliseconds())
-		}
-		report.latencies = append(report.latencies, fmt.Sprintf("| %s | %d | **%.2f** | %.1f | **%.0f** | %s | %d |",
-			r.name, rate.perSecond, idle.Seconds()/r.copiedFor.Seconds(), rate.target, millis(during.p99()), p99Target, during.sent-len(during.served)))
+		report.latencies = append(report.latencies, fmt.Sprintf("| %s | %d | **%.2f** | **%.0f** | %d |",
+			r.name, rate, idle.Seconds()/r.copiedFor.Seconds(), millis(during.p99()), during.sent-len(during.served)))
 	}
 	return nil
 }

@@ -20,7 +20,6 @@ const (
 	steadyRows       = 12 // of the long run
 	steadyCacheQuota = 8 << 20
 	steadyTTL        = 5 * time.Second
-	overloadTarget   = 0.8 // of the peak
 )
 
 // everydayMix has 58 plain reads in a hundred requests, 2 lists and 2 waiters. It writes 10 keys that expire, and 5 that
@@ -91,7 +90,7 @@ func (r *refiller) findLimit(ctx context.Context, clients *fixedLoad) (peak int)
 	for range 3 {
 		step(max(peak/2, 1))
 	}
-	fmt.Printf("\nBeyond the limit, the target is %.1f of the peak.\n\n", overloadTarget)
+	fmt.Println()
 	return peak
 }
 

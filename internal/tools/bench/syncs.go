@@ -20,7 +20,6 @@ const (
 	syncWriters = 64
 	syncWrites  = 20_000
 	syncDelay   = 5 * time.Millisecond // added to each sync
-	syncTarget  = 0.1                  // upper limit for syncs per acknowledged write, with syncDelay added
 )
 
 // measureSyncs counts the daemon's sync system calls with strace. It runs once at the disk's real speed, and once with
@@ -38,7 +37,7 @@ func (b *bench) measureSyncs(ctx context.Context) error {
 	}
 	fmt.Println(plainRow)
 	inject := fmt.Sprintf("inject=fdatasync,fsync,syncfs:delay_exit=%d", syncDelay.Microseconds())
-	delayedRow, err := b.countSyncs(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f syncs per write)", syncDelay, syncTarget), load{Keys: sharedKeys, Duration: 2 * b.duration}, "-e", inject)
+	delayedRow, err := b.countSyncs(ctx, fmt.Sprintf("with %v added to each sync", syncDelay), load{Keys: sharedKeys, Duration: 2 * b.duration}, "-e", inject)
 	if err != nil {
 		return err
 	}

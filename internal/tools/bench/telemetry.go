@@ -69,14 +69,14 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 			return err
 		}
 	}
-	fmt.Println("| processor time per request | rounds | without telemetry, ms | metrics, traces unsampled | every trace sampled | target |")
-	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: |")
+	fmt.Println("| processor time per request | rounds | without telemetry, ms | metrics, traces unsampled | every trace sampled |")
+	fmt.Println("| --- | ---: | ---: | ---: | ---: |")
 	for i, op := range operations() {
 		var baseline []float64
 		for _, c := range results[i] {
 			baseline = append(baseline, c.costs[0]...)
 		}
-		fmt.Printf("| %s | %d | %.3f | %s | %s | %v, %v |\n", op.title, len(baseline), median(baseline), formatRatio(1, results[i]...), formatRatio(2, results[i]...), unsampledLimit, sampledLimit)
+		fmt.Printf("| %s | %d | %.3f | %s | %s |\n", op.title, len(baseline), median(baseline), formatRatio(1, results[i]...), formatRatio(2, results[i]...))
 	}
 	fmt.Println("\n| scrape | time, ms | bytes |\n| --- | ---: | ---: |")
 	if err := isolate(sides[1], sides); err != nil {
@@ -108,12 +108,6 @@ func (b *bench) startFromCopy(ctx context.Context, s *side, binary, collectorURL
 const (
 	readRounds  = 12
 	writeRounds = 6
-)
-
-// The most that telemetry may cost, as a multiple of the processor time without it.
-const (
-	unsampledLimit = 1.15
-	sampledLimit   = 1.5
 )
 
 // compareTelemetry measures each operation on the three sides, and adds the rounds to that operation's result.

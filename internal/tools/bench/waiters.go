@@ -15,13 +15,6 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
-// The targets for waiters.
-const (
-	wakeTarget         = 50 * time.Millisecond
-	waiterMemoryTarget = 50 << 10 // bytes
-	waiterCostTarget   = 1.1
-)
-
 const (
 	wakesMeasured   = 200
 	wakePause       = 30 * time.Millisecond // before each write, so that the waiter sleeps and the cluster is idle
@@ -72,11 +65,11 @@ func (b *bench) measureWaiters(ctx context.Context) error {
 	if err := errors.Join(err, polls.Wait()); err != nil {
 		return err
 	}
-	fmt.Println("| what | measured | target |\n| --- | ---: | ---: |")
-	fmt.Printf("| from a write's answer to the waiter's, ms: median, p99 | %.1f, **%.1f** | %.0f |\n", millis(percentile(wakes, 0.5)), millis(percentile(wakes, 0.99)), millis(wakeTarget))
-	fmt.Printf("| resident memory for each of %d waiters, KiB: the growth, the whole | **%.1f**, %.1f | %d |\n",
-		b.waiters, float64(grown>>10)/float64(b.waiters), float64(resident>>10)/float64(b.waiters), waiterMemoryTarget>>10)
-	fmt.Printf("| processor time of a write beside them, to that without | %s | %.2f |\n", formatRatio(1, costs), waiterCostTarget)
+	fmt.Println("| what | measured |\n| --- | ---: |")
+	fmt.Printf("| from a write's answer to the waiter's, ms: median, p99 | %.1f, **%.1f** |\n", millis(percentile(wakes, 0.5)), millis(percentile(wakes, 0.99)))
+	fmt.Printf("| resident memory for each of %d waiters, KiB: the growth, the whole | **%.1f**, %.1f |\n",
+		b.waiters, float64(grown>>10)/float64(b.waiters), float64(resident>>10)/float64(b.waiters))
+	fmt.Printf("| processor time of a write beside them, to that without | %s |\n", formatRatio(1, costs))
 	return nil
 }
 
