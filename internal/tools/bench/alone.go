@@ -59,25 +59,44 @@ func moveToCore(pid, core int) error {
 
 const (
 	settleInterval = 100 * time.Millisecond
-	settleTimeout  = 30 * time.Second
+	settleTimeout  = 2 * time.Minute
 	settledShare   = 0.2 // servers that use less than this share of a core count as idle
 	// writebackDelay is the longest time that an idle daemon waits before it writes its key files.
 	writebackDelay = 1200 * time.Millisecond
 )
 
-// settle waits until the servers have finished the work that a load has left behind. It returns the processor time of
-// that work.
+// settle waits until the servers are idle, and have written all key files. It returns the processor time of the work
+// that a load has left behind. Idleness alone proves nothing: a node may be waiting for its disk.
 func (s *side) settle(ctx context.Context) (work time.Duration, err error) {
+	pending := false
 	for began := time.Now(); time.Since(began) < settleTimeout; {
 		used, err := s.cpuMillisDuring(ctx, settleInterval)
-		switch {
-		case err != nil:
+		if err != nil {
 			return 0, err
-		case used >= settledShare*millis(settleInterval):
+		}
+		busy := used >= settledShare*millis(settleInterval)
+		if busy || pending {
 			work += time.Duration(used * float64(time.Millisecond))
-		case !s.defersWrites || time.Since(began) > writebackDelay+settleInterval:
-			return work, nil
+		}
+		if busy || s.defersWrites && time.Since(began) < writebackDelay { // a scrape costs processor time, so it comes last
+			continue
+		}
+		if pending, err = s.hasPendingFiles(); err != nil || !pending {
+			return work, err
 		}
 	}
 	return 0, fmt.Errorf("the servers are still busy %v after the load", settleTimeout)
+}
+
+// hasPendingFiles reports whether any node has a write that is only in its journal.
+func (s *side) hasPendingFiles() (bool, error) {
+	if !s.defersWrites {
+		return false, nil
+	}
+	for _, server := range s.servers {
+		if files, err := scrapeMetric(server.metricsURL, "estorajed_store_pending_files", ""); err != nil || files > 0 {
+			return true, err
+		}
+	}
+	return false, nil
 }

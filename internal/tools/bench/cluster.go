@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -43,11 +44,17 @@ func (b *bench) startCluster(ctx context.Context, s *side, ports harness.Ports, 
 // defaultCommand returns a function that builds the command line of the i-th node, with default tuning.
 func (b *bench) defaultCommand(ports harness.Ports, collectorURL string, extraFlags ...string) func(i int, name, dir string) []string {
 	return func(i int, name, dir string) []string {
-		return append([]string{
-			b.binary, "-name=" + name, "-initialCluster=" + initialCluster(ports.EtcdPeer), "-host=" + nodeHost(i), "-port=" + strconv.Itoa(ports.API), "-dataPath=" + dir,
-			"-peer-port=" + strconv.Itoa(ports.Peer), "-etcd-client-port=" + strconv.Itoa(ports.EtcdClient), "-etcd-peer-port=" + strconv.Itoa(ports.EtcdPeer),
-			"-otlp-endpoint=" + collectorURL,
-		}, extraFlags...)
+		return slices.Concat(b.commandWith(ports), []string{
+			"-name=" + name, "-initialCluster=" + initialCluster(ports.EtcdPeer), "-host=" + nodeHost(i), "-dataPath=" + dir, "-otlp-endpoint=" + collectorURL,
+		}, extraFlags)
+	}
+}
+
+// commandWith returns the command line of a daemon with these ports.
+func (b *bench) commandWith(ports harness.Ports) []string {
+	return []string{
+		b.binary, "-port=" + strconv.Itoa(ports.API), "-peer-port=" + strconv.Itoa(ports.Peer),
+		"-etcd-client-port=" + strconv.Itoa(ports.EtcdClient), "-etcd-peer-port=" + strconv.Itoa(ports.EtcdPeer),
 	}
 }
 

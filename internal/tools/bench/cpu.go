@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"time"
 
@@ -24,7 +25,8 @@ type cpuComparison struct {
 //   - A node runs an expensive checkpoint after a fixed amount of writes. All sides get equally many requests, so
 //     they reach their checkpoints in the same rounds.
 //   - A node writes its per-key files after it has responded, so this work outlasts the load. A side is thus charged
-//     for all its CPU time from the start of one load to the start of its next load.
+//     for all its CPU time from the start of one load to the start of its next load. The last round ends when the files
+//     are written.
 //
 // That charge includes CPU time that a side would use even without requests. This idle use is the same for every side,
 // so it would pull all ratios towards 1. For each pause between loads, compareCPU therefore subtracts the idle use.
@@ -49,6 +51,11 @@ func (b *bench) compareCPU(ctx context.Context, op operation, conns int, sides [
 	usedBefore, loadEnded := make([]float64, len(sides)), make([]time.Time, len(sides))
 	for round := range rounds + 1 { // a round's cost is known only when the next round starts
 		for _, i := range order {
+			if round == rounds && op.method == http.MethodPost {
+				if _, err := sides[i].settle(ctx); err != nil {
+					return c, err
+				}
+			}
 			used, err := sides[i].cpuMillis()
 			if err != nil {
 				return c, err
@@ -56,6 +63,9 @@ func (b *bench) compareCPU(ctx context.Context, op operation, conns int, sides [
 			if round > 0 {
 				cost := used - usedBefore[i] - idle*time.Since(loadEnded[i]).Seconds()
 				c.costs[i] = append(c.costs[i], cost/float64(requests))
+			}
+			if round == rounds {
+				continue
 			}
 			if err := isolate(sides[i], sides); err != nil {
 				return c, err

@@ -48,7 +48,7 @@ const fileConns = 16
 func (b *bench) measureAgainstFileServers(ctx context.Context) error {
 	var rows []string
 	for _, size := range []int{16 << 10, 200 << 10, 8 << 20} {
-		starts := []func(context.Context, string) (int, func(), error){b.startNginx, b.startSynced, b.startFileNode}
+		starts := []func(context.Context, string) (*side, error){b.startNginx, b.startSynced, b.startFileNode}
 		var rates [3][2][]float64 // by server; reads, then writes
 		for range b.rounds {
 			for i, start := range starts {
@@ -73,17 +73,18 @@ func (b *bench) measureAgainstFileServers(ctx context.Context) error {
 }
 
 // measureFileServer starts a server in a new folder, and returns its rates for reads of a few keys and writes of new ones.
-func (b *bench) measureFileServer(ctx context.Context, start func(context.Context, string) (int, func(), error), size int) (reads, writes float64, err error) {
+// Key files that are written after the load count as its time.
+func (b *bench) measureFileServer(ctx context.Context, start func(context.Context, string) (*side, error), size int) (reads, writes float64, err error) {
 	dir, err := b.makeFolder("files")
 	if err != nil {
 		return 0, 0, err
 	}
 	defer os.RemoveAll(dir)
-	port, stop, err := start(ctx, dir)
+	s, err := start(ctx, dir)
 	if err != nil {
 		return 0, 0, err
 	}
-	defer stop()
+	defer s.stop()
 	var rates []float64
 	for _, l := range []load{
 		{Method: http.MethodPut, Count: largeKeys},
@@ -91,52 +92,63 @@ func (b *bench) measureFileServer(ctx context.Context, start func(context.Contex
 		{Method: http.MethodPut, First: largeKeys, Duration: b.duration},
 	} {
 		unix.Sync() // earlier writes must not slow this load down
-		l.Port, l.Conns, l.ValueSize = port, fileConns, size
-		r, err := b.runLoad(ctx, l)
+		l.Conns, l.ValueSize = fileConns, size
+		r, err := b.runLoad(ctx, s.withTarget(l))
 		if err != nil {
 			return 0, 0, err
+		}
+		if l.First > 0 {
+			work, err := s.settle(ctx)
+			if err != nil {
+				return 0, 0, err
+			}
+			r.Elapsed += work
 		}
 		rates = append(rates, r.rate())
 	}
 	return rates[1], rates[2], nil
 }
 
-func (b *bench) startFileNode(ctx context.Context, dir string) (port int, stop func(), err error) {
-	d, err := b.startDaemon(ctx, filepath.Base(dir), 1)
-	if err != nil {
-		return 0, nil, err
+func (b *bench) startFileNode(ctx context.Context, dir string) (*side, error) {
+	s, err := b.startFileServer(ctx, dir, "/_ready", func(ports harness.Ports) ([]string, error) {
+		return append(b.commandWith(ports), "-dataPath="+filepath.Join(dir, "data")), nil
+	})
+	if err == nil {
+		s.defersWrites = true
 	}
-	return d.Ports.API, d.Kill, nil
+	return s, err
 }
 
-func (b *bench) startSynced(ctx context.Context, dir string) (port int, stop func(), err error) {
-	return b.startFileServer(ctx, dir, func(address string) ([]string, error) { return []string{b.selfPath, "files", dir, address}, nil })
-}
-
-func (b *bench) startNginx(ctx context.Context, dir string) (port int, stop func(), err error) {
-	return b.startFileServer(ctx, dir, func(address string) ([]string, error) {
-		config := filepath.Join(dir, "nginx.conf")
-		return []string{"/usr/sbin/nginx", "-e", "stderr", "-c", config}, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, dir, address), 0o600)
+func (b *bench) startSynced(ctx context.Context, dir string) (*side, error) {
+	return b.startFileServer(ctx, dir, "/log", func(ports harness.Ports) ([]string, error) {
+		return []string{b.selfPath, "files", dir, localAddr(ports.API)}, nil
 	})
 }
 
-// startFileServer runs the command for a free address, and waits until it serves its own log.
-func (b *bench) startFileServer(ctx context.Context, dir string, command func(address string) ([]string, error)) (port int, stop func(), err error) {
+func (b *bench) startNginx(ctx context.Context, dir string) (*side, error) {
+	return b.startFileServer(ctx, dir, "/log", func(ports harness.Ports) ([]string, error) {
+		config := filepath.Join(dir, "nginx.conf")
+		return []string{"/usr/sbin/nginx", "-e", "stderr", "-c", config}, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, dir, localAddr(ports.API)), 0o600)
+	})
+}
+
+// startFileServer runs the command for free ports, and waits until it serves readyPath. Its log is the file dir/log.
+func (b *bench) startFileServer(ctx context.Context, dir, readyPath string, command func(harness.Ports) ([]string, error)) (*side, error) {
 	ports, err := harness.FreePorts()
 	if err != nil {
-		return 0, nil, err
+		return nil, err
 	}
-	args, err := command(localAddr(ports.API))
+	args, err := command(ports)
 	if err != nil {
-		return 0, nil, err
+		return nil, err
 	}
 	p, err := b.spawn(ctx, serverCore, filepath.Join(dir, "log"), args...)
 	if err != nil {
-		return 0, nil, err
+		return nil, err
 	}
-	if err := p.awaitServing(ctx, "http://"+localAddr(ports.API)+"/log"); err != nil {
+	if err := p.awaitServing(ctx, "http://"+localAddr(ports.API)+readyPath); err != nil {
 		p.stop()
-		return 0, nil, err
+		return nil, err
 	}
-	return ports.API, p.stop, nil
+	return &side{targetSettings: load{Port: ports.API}, servers: []server{{p, nodeURL(0, ports.API) + "/metrics"}}}, nil
 }

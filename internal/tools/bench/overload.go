@@ -62,6 +62,9 @@ func (b *bench) measureOverload(ctx context.Context, s *side, method string, con
 		shedRates, p99s = append(shedRates, float64(r.Shed)/r.Elapsed.Seconds()), append(p99s, float64(r.P99.Milliseconds()))
 		recoveryRatios = append(recoveryRatios, recovery.rate()/baseline.rate())
 	}
+	if _, err := s.settle(ctx); err != nil {
+		return err
+	}
 	maxRSS, err := peakMemory(s.servers)
 	if err != nil {
 		return err

@@ -36,7 +36,7 @@ func (b *bench) measurePolicy(ctx context.Context) error {
 			return err
 		}
 		s.targetSettings = load{Port: ports.API, Hosts: numNodes, Plain: true, Token: secret}
-		if err := b.launch(ctx, s, "/_ready", sharedKeys, b.defaultCommand(ports, collector.url, "-token-file="+file)); err != nil {
+		if err := b.launch(ctx, s, "/_ready", sharedKeys, b.defaultCommand(ports, collector.url, "-token-file="+file, "-open-metrics")); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 		api := client.New(client.Config{URL: url.URL{Scheme: "http", Host: fmt.Sprint(nodeHost(0), ":", ports.API)}, Token: secret})

@@ -96,12 +96,13 @@ func (b *bench) launch(ctx context.Context, s *side, readyPath string, keys int,
 	if _, err := b.runLoad(ctx, s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: keys, ValueSize: b.valueSize})); err != nil {
 		return fmt.Errorf("write the initial keys to %s: %w", s.name, err)
 	}
-	return nil
+	_, err := s.settle(ctx)
+	return err
 }
 
 // startServers is like launch, but writes no keys.
 func (b *bench) startServers(ctx context.Context, s *side, readyPath string, command func(i int, name, dir string) []string) error {
-	s.command = command
+	s.command, s.defersWrites = command, !s.targetSettings.Etcd
 	for i := range numNodes {
 		dir := b.nodeDir(s, i)
 		if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -126,7 +126,7 @@ func (v *versus) measureNodes(ctx context.Context, repetition int, flags ...stri
 		return err
 	}
 	defer collector.stop()
-	s := &side{name: fmt.Sprint("estorajed-", repetition+1, strings.Join(flags, "")), costSeries: clusterMetrics(), defersWrites: true}
+	s := &side{name: fmt.Sprint("estorajed-", repetition+1, strings.Join(flags, "")), costSeries: clusterMetrics()}
 	defer s.stop()
 	if err := v.startCluster(ctx, s, ports, collector.url, flags...); err != nil {
 		return err
