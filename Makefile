@@ -304,10 +304,10 @@ fuzz: ## every fuzz test for FUZZTIME=30s; PART=2/5 runs every fifth, starting w
 		go test "$$dir" -run '^$$' -fuzz "^$$name\$$" -fuzztime $(FUZZTIME) </dev/null || exit 1; \
 	done
 
-bench: ## the figures of internal/tools/bench/README.md, against etcd and file servers, as Markdown; ARGS='-only files' for a part
+bench: caddy ## the figures of internal/tools/bench/README.md, against etcd and file servers, as Markdown; ARGS='-only files' for a part
 	go run ./internal/tools/bench $(ARGS)
 
-profile: ## record cmd/estorajed/default.pgo, for profile-guided optimisation, from three nodes under load
+profile: ## record cmd/estorajed/default.pgo, for profile-guided optimisation, from three nodes under load, with TLS and a token
 	go run ./internal/tools/bench -profile cmd/estorajed/default.pgo
 
 lint: lint-format lint-vet lint-idioms lint-static lint-dead lint-modules ## format, vet, modern idioms, staticcheck, dead code, go.mod; make -k lint goes on after a finding

@@ -54,6 +54,7 @@ func (b *bench) compareWithBaseline(ctx context.Context, ops []operation, conns,
 	sides := []*side{{name: fmt.Sprint("baseline-", conns, "-", repetition)}, {name: fmt.Sprint("current-", conns, "-", repetition)}}
 	for n := range sides {
 		i := (n + repetition) % len(sides) // the builds take turns at starting first
+		sides[i].secured = b.secured
 		defer sides[i].stop()
 		if err := b.startFromCopy(ctx, sides[i], binaries[i], collectorURL); err != nil {
 			return fmt.Errorf("%s: %w", sides[i].name, err)

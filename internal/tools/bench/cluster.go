@@ -37,6 +37,9 @@ func operations() []operation {
 
 // startCluster starts three nodes with default tuning, and passes extraFlags to each.
 func (b *bench) startCluster(ctx context.Context, s *side, ports harness.Ports, collectorURL string, extraFlags ...string) error {
+	if s.secured {
+		return b.startSecured(ctx, s, ports, collectorURL, extraFlags...)
+	}
 	s.targetSettings = load{Port: ports.API, Hosts: numNodes}
 	return b.launch(ctx, s, "/_ready", sharedKeys, b.defaultCommand(ports, collectorURL, extraFlags...))
 }
@@ -79,6 +82,30 @@ func (b *bench) startWatchedCluster(ctx context.Context, name string, flags ...s
 		return nil, nil, err
 	}
 	return s, stop, nil
+}
+
+// startSides starts a cluster for each side, and a collector of their traces. Call stop also after an error.
+func (b *bench) startSides(ctx context.Context, sides []*side, flags ...string) (stop func(), err error) {
+	collector, err := b.startWatch(ctx)
+	if err != nil {
+		return func() {}, err
+	}
+	stop = func() {
+		for _, s := range sides {
+			s.stop()
+		}
+		collector.stop()
+	}
+	for _, s := range sides {
+		ports, err := harness.FreePorts(harness.Hosts(numNodes)...)
+		if err == nil {
+			err = b.startCluster(ctx, s, ports, collector.url, flags...)
+		}
+		if err != nil {
+			return stop, fmt.Errorf("%s: %w", s.name, err)
+		}
+	}
+	return stop, nil
 }
 
 // A sideResult holds the results of one side over all rounds.

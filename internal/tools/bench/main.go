@@ -88,6 +88,8 @@ type bench struct {
 	dir               string
 	binary            string // path of the daemon
 	baseline          string // path of another build of the daemon, for the 'baseline' benchmark
+	secured           bool   // the 'baseline' benchmark has TLS and a token
+	caddy             string // path of Caddy
 	profilePath       string // if set, write a CPU profile to this path instead of running the parts
 	selfPath          string
 }
@@ -106,7 +108,7 @@ func parts() []part {
 		{"moves", "A node that joins, and one that leaves", (*bench).measureMoves},
 		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).measureOverloads},
 		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
-		{"tls", "What TLS costs", (*bench).measureTLS},
+		{"tls", "What TLS and a token cost", (*bench).measureTLS},
 		{"policy", "What many tokens and rules cost", (*bench).measurePolicy},
 		{"links", "Links with delay", (*bench).measureLinks},
 		{"baseline", "Reads and writes against another build", (*bench).measureAgainstBaseline},
@@ -141,6 +143,8 @@ func parseFlags(args []string) (*bench, error) {
 	flags.StringVar(&b.profilePath, "profile", "", "skip the benchmarks, profile three nodes under load, and write the CPU profile to this file")
 	flags.StringVar(&b.binary, "binary", "", "path of the daemon's binary (default: build it)")
 	flags.StringVar(&b.baseline, "baseline", "", "path of another build of the daemon, for the 'baseline' benchmark")
+	flags.BoolVar(&b.secured, "secured", false, "run the 'baseline' benchmark with TLS and a token; the other build must be 0.5 or later")
+	flags.StringVar(&b.caddy, "caddy", "bin/caddy", "path of Caddy, for the 'cluster' benchmark")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}

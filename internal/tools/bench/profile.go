@@ -19,15 +19,16 @@ const (
 )
 
 // recordProfile makes three nodes write CPU profiles while they serve the same operations as in the 'cluster'
-// benchmark. The first SIGUSR1 starts a node's profile, and the second ends it. recordProfile merges the profiles into
-// one file for profile-guided optimization.
+// benchmark, with TLS and a token. The first SIGUSR1 starts a node's profile, and the second ends it. recordProfile
+// merges the profiles into one file for profile-guided optimization.
 func (b *bench) recordProfile(ctx context.Context) error {
 	// Trace half of the requests, so that the profile covers both traced and untraced ones.
-	s, stop, err := b.startWatchedCluster(ctx, "profile", "-trace-sample=0.5")
+	s := &side{name: "profile", secured: true}
+	stop, err := b.startSides(ctx, []*side{s}, "-trace-sample=0.5")
+	defer stop()
 	if err != nil {
 		return err
 	}
-	defer stop()
 	if err := s.signal(syscall.SIGUSR1); err != nil {
 		return err
 	}

@@ -41,6 +41,9 @@ type side struct {
 	targetSettings load                   // how to reach the servers; side.withTarget copies this into each load
 	costSeries     [numCostKinds][]series // the metrics to add up for each kind of cost
 	servers        []server
+	filled         map[int]bool                           // the ranges of keys that were written for reads, by their first key
+	secured        bool                                   // startCluster gives the nodes TLS and a token
+	balancer       *process                               // if not nil, the loads go through it
 	defersWrites   bool                                   // the servers write key files only when they are idle or have many to write
 	command        func(i int, name, dir string) []string // returns the command that starts the i-th server
 }
@@ -129,6 +132,9 @@ func (b *bench) nodeDir(s *side, i int) string {
 
 // stop ends all servers that were started.
 func (s *side) stop() {
+	if s.balancer != nil {
+		s.balancer.stop()
+	}
 	for _, server := range s.servers {
 		server.stop()
 	}

@@ -9,55 +9,20 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
-
-	"github.com/estorajed/estorajed/internal/access/security"
-	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// measureTLS measures what TLS costs, between nodes and with clients. It runs two clusters, one with TLS on every port
-// and one without TLS. The same HTTP client puts them under load in turn.
+// measureTLS measures what TLS and a token cost. It runs two clusters, one with both and one with neither. The same HTTP
+// client puts them under load in turn.
 func (b *bench) measureTLS(ctx context.Context) error {
-	collector, err := b.startWatch(ctx)
+	sides := []*side{{name: "plain"}, {name: "secured", secured: true}}
+	stop, err := b.startSides(ctx, sides)
+	defer stop()
 	if err != nil {
 		return err
 	}
-	defer collector.stop()
-	certDir, err := b.makeFolder("certs")
-	if err != nil {
-		return err
-	}
-	var holders []security.Holder
-	for i := range numNodes {
-		holders = append(holders, security.Holder{Name: nodeName(i), Hosts: []string{nodeHost(i)}})
-	}
-	if _, err := security.Issue(certDir, holders); err != nil {
-		return err
-	}
-	sides := []*side{{name: "plain"}, {name: "secured"}}
-	for i, s := range sides {
-		defer s.stop()
-		ports, err := harness.FreePorts(harness.Hosts(numNodes)...)
-		if err != nil {
-			return err
-		}
-		s.targetSettings = load{Port: ports.API, Hosts: numNodes, Plain: i == 0}
-		command := b.defaultCommand(ports, collector.url)
-		if i == 1 {
-			s.targetSettings.CA = filepath.Join(certDir, "ca.crt")
-			plainCommand := command
-			command = func(i int, name, dir string) []string {
-				// With -tls=optional, the nodes also accept plain HTTP, which this tool uses to check readiness.
-				return append(plainCommand(i, name, dir), "-tls=optional", "-certs="+filepath.Join(certDir, name),
-					"-initialCluster="+strings.ReplaceAll(initialCluster(ports.EtcdPeer), "http://", "https://"))
-			}
-		}
-		if err := b.launch(ctx, s, "/_ready", sharedKeys, command); err != nil {
-			return fmt.Errorf("%s: %w", s.name, err)
-		}
-	}
-	return b.printCosts(ctx, sides, "without TLS", "with TLS on every port")
+	sides[0].targetSettings.Plain = true
+	return b.printCosts(ctx, sides, "without TLS", "with a token, and TLS on every port")
 }
 
 // printCosts prints the first side's processor time for each operation, and the second side's as a multiple of it.
@@ -99,12 +64,15 @@ func (l load) runHTTP() (result, error) {
 	return l.runCallers(context.Background(), func(i int) func(context.Context, string) error {
 		client := http.Client{Transport: &http.Transport{TLSClientConfig: tlsConfig.Clone()}, Timeout: responseTimeout}
 		baseURL := strings.Replace(nodeURL(l.hostOf(i), l.Port), "http", scheme, 1)
+		sent := i
 		return func(ctx context.Context, key string) error {
+			sent++
+			method := l.methodOf(sent)
 			var body io.Reader
-			if l.Method == http.MethodPost {
+			if method == http.MethodPost {
 				body = strings.NewReader(value)
 			}
-			r, err := http.NewRequestWithContext(ctx, l.Method, baseURL+"/"+key+query, body)
+			r, err := http.NewRequestWithContext(ctx, method, baseURL+"/"+key+query, body)
 			if err != nil {
 				return err
 			}
@@ -116,8 +84,8 @@ func (l load) runHTTP() (result, error) {
 				return err
 			}
 			n, err := io.Copy(io.Discard, resp.Body)
-			if resp.StatusCode >= http.StatusBadRequest || l.Method == http.MethodGet && n != int64(l.ValueSize) {
-				err = errors.Join(err, fmt.Errorf("%s %s: %s, %d bytes", l.Method, r.URL, resp.Status, n))
+			if resp.StatusCode >= http.StatusBadRequest || method == http.MethodGet && n != int64(l.ValueSize) {
+				err = errors.Join(err, fmt.Errorf("%s %s: %s, %d bytes", method, r.URL, resp.Status, n))
 			}
 			return errors.Join(err, resp.Body.Close())
 		}

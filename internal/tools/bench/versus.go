@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -79,7 +78,7 @@ func (v *versus) measureBare(ctx context.Context, _ int) error {
 }
 
 func (v *versus) measureEtcd(ctx context.Context, repetition int) error {
-	s := &side{name: fmt.Sprint("etcd-", repetition+1), costSeries: etcdMetrics()}
+	s := &side{name: fmt.Sprint("etcd-", repetition+1), costSeries: etcdMetrics(), filled: map[int]bool{}}
 	defer s.stop()
 	if err := v.startEtcd(ctx, s); err != nil {
 		return err
@@ -108,15 +107,21 @@ const idleCheckpointDelay = 5 * time.Second
 
 // measureEstorajed gives each everyday load a cluster of its own. Its many files would slow the next rows down.
 func (v *versus) measureEstorajed(ctx context.Context, repetition int) error {
-	return errors.Join(v.measureNodes(ctx, repetition), v.measureNodes(ctx, repetition, largeCacheFlag), v.measureNodes(ctx, repetition, smallCacheFlag))
+	done := map[setup]bool{}
+	for _, w := range v.workloads {
+		if done[w.setup] {
+			continue
+		}
+		done[w.setup] = true
+		if err := v.measureNodes(ctx, fmt.Sprint("estorajed-", repetition+1, "-", len(done)), w.setup); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// measureNodes measures the workloads that need these flags.
-func (v *versus) measureNodes(ctx context.Context, repetition int, flags ...string) error {
-	needsFlags := func(w workload) bool { return w.cacheFlag == strings.Join(flags, "") }
-	if !slices.ContainsFunc(v.workloads, needsFlags) {
-		return nil
-	}
+// measureNodes measures the workloads that have this setup.
+func (v *versus) measureNodes(ctx context.Context, name string, setup setup) error {
 	ports, err := harness.FreePorts()
 	if err != nil {
 		return err
@@ -126,10 +131,15 @@ func (v *versus) measureNodes(ctx context.Context, repetition int, flags ...stri
 		return err
 	}
 	defer collector.stop()
-	s := &side{name: fmt.Sprint("estorajed-", repetition+1, strings.Join(flags, "")), costSeries: clusterMetrics()}
+	s := &side{name: name, costSeries: clusterMetrics(), secured: setup.caddy, filled: map[int]bool{}}
 	defer s.stop()
-	if err := v.startCluster(ctx, s, ports, collector.url, flags...); err != nil {
+	if err := v.startCluster(ctx, s, ports, collector.url, strings.Fields(setup.cacheFlag)...); err != nil {
 		return err
+	}
+	if setup.caddy {
+		if err := v.startCaddy(ctx, s); err != nil {
+			return err
+		}
 	}
 	if _, err := s.cpuMillisDuring(ctx, idleCheckpointDelay); err != nil {
 		return err
@@ -138,7 +148,7 @@ func (v *versus) measureNodes(ctx context.Context, repetition int, flags ...stri
 		return err
 	}
 	for row, w := range v.workloads {
-		if !needsFlags(w) {
+		if w.setup != setup {
 			continue
 		}
 		if err := v.measure(ctx, s, row, estorajedColumn); err != nil {
@@ -193,8 +203,9 @@ func (v *versus) prepare(ctx context.Context, s *side, w workload) error {
 	if w.method != http.MethodGet {
 		return nil
 	}
-	if w.firstKey >= sharedKeys {
-		fill := load{Method: http.MethodPost, Conns: w.callers, First: w.firstKey, Count: w.keys, ValueSize: w.valueSize}
+	if w.firstKey >= sharedKeys && !s.filled[w.firstKey] {
+		s.filled[w.firstKey] = true
+		fill := load{Method: http.MethodPost, Conns: min(optimalConns, w.keys/4), First: w.firstKey, Count: w.keys, ValueSize: w.valueSize}
 		if _, err := v.runLoad(ctx, s.withTarget(fill)); err != nil {
 			return err
 		}
@@ -257,8 +268,8 @@ func (v *versus) runWorkload(ctx context.Context, s *side, w workload, duration 
 	return summarize(latencies, elapsed, cpu), nil
 }
 
-const versusIntro = `Each system runs alone, with all its servers on one core. The load generator, the scraper of metrics and the collector of traces share another core.
-In "etcd", all callers share one connection per member. In "etcd apart", each caller has its own. Each figure is the median of %d repetitions with new clusters.
+const versusIntro = `Each system runs alone, with all its servers on one core. The load generator, Caddy, the scraper of metrics and the collector of traces share another core.
+In "etcd", all callers share one connection per member. In "etcd apart", each caller has its own. etcd never has TLS or a balancer. Each figure is the median of %d repetitions with new clusters.
 A cell with several figures has one for each system, in the order of the columns of rates.
 
 `

@@ -10,11 +10,17 @@ type workload struct {
 	operation
 	callers   int
 	valueSize int
-	keys      int    // number of keys that the requests are spread over; 0 means a new key for each request
-	firstKey  int    // number of the first of those keys
-	mixed     bool   // every fifth request is a write
-	usual     bool   // the row belongs to the first table, which includes the bare server
-	cacheFlag string // if set, the row has daemons of its own, with this flag
+	keys      int  // number of keys that the requests are spread over; 0 means a new key for each request
+	firstKey  int  // number of the first of those keys
+	mixed     bool // every fifth request is a write
+	usual     bool // the row belongs to the first table, which includes the bare server
+	setup
+}
+
+// A setup is a way to run the daemons. Rows with the same setup share a cluster.
+type setup struct {
+	cacheFlag string
+	caddy     bool // requests go through Caddy, with TLS and a token
 }
 
 const (
@@ -61,6 +67,10 @@ func (b *bench) workloads() (list []workload) {
 	add(mix, "", everyday)
 	everyday.cacheFlag = smallCacheFlag
 	add(mix, ", keys four times the cache", everyday)
+	const throughCaddy = ", TLS and a token, through Caddy"
+	everyday.setup = setup{largeCacheFlag, true}
+	add(get, throughCaddy, workload{callers: hotCallers, valueSize: b.valueSize, keys: sharedKeys, setup: everyday.setup})
+	add(mix, throughCaddy, everyday)
 	add(post, ", one hot key", workload{callers: hotCallers, valueSize: b.valueSize, keys: 1})
 	for _, callers := range crowds {
 		add(post, ", new keys", workload{callers: callers, valueSize: b.valueSize})
