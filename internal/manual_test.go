@@ -54,7 +54,7 @@ func TestLinksResolveInThePackage(t *testing.T) {
 }
 
 func TestConfigurationForAnOwnCAIsValid(t *testing.T) {
-	_, rest, _ := strings.Cut(repoText(t, "packaging/docs/tls.md"), "```yaml\n")
+	_, rest, _ := strings.Cut(repoText(t, "packaging/docs/without-init.md"), "```yaml\n")
 	file, _, _ := strings.Cut(rest, "```")
 	c, err := config.Parse(config.Sources{
 		Environ:  []string{"ESTORAJED_CONFIG=own-ca.yaml"},

@@ -28,7 +28,7 @@ var (
 	LockLost           = define("lock_lost", 409, "a Terraform state comes from a run that does not hold its lock")
 	LengthRequired     = define("length_required", 411, "an HTTP/1.0 write has no `Content-Length`")
 	PreconditionFailed = define("precondition_failed", 412, "the condition does not hold")
-	TooLarge           = define("too_large", 413, "the value is longer than `-max-value-size`, or another body is over 16 KiB")
+	TooLarge           = define("too_large", 413, "the value is longer than `-max-value-size`, or another body is over its limit, which the message names")
 	QuotaExceeded      = define("quota_exceeded", 413, "the value does not fit into the quota of its prefix")
 	BadRange           = define("bad_range", 416, "the value has no byte in this range")
 	Locked             = define("locked", 423, "somebody else holds the lock")

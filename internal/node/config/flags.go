@@ -20,7 +20,7 @@ type Flag struct {
 	Name        string
 	Placeholder string // stands for the value in -help, such as PORT; "" marks a boolean flag
 	Default     string // the default value, as text
-	DefaultHelp string // describes the default in -help if Default is empty
+	DefaultHelp string // describes the default in -help if Default does not say all
 	Description string
 	Set         func(c *Config, text string) error // nil for a flag that belongs to a command
 }
@@ -91,7 +91,7 @@ func FlagGroups() []FlagGroup {
 		}},
 		{"Network", []Flag{
 			{
-				"host", "HOST", "127.0.0.1", "",
+				"host", "HOST", "127.0.0.1", "this node's host in -initialCluster, else 127.0.0.1",
 				"address or name that peers use to reach this node",
 				fieldSetter(ParseReachableHost, func(c *Config) *string { return &c.Host }),
 			},

@@ -68,7 +68,7 @@ var manualPages = []struct {
 		"estorajed lock locks": `printf '#!/bin/sh\necho deploying\n' | tee deploy.sh >backup.sh; chmod +x *.sh`,
 		"estorajed lock -wait": "put 'locks/backup?ttl=1h' 'web1 4711 X'",
 	}},
-	{"locks.md", backstage{
+	{"terraform.md", backstage{
 		"terraform init": notRun, "terraform plan": notRun, "estorajed ls": "put terraform/shop {}",
 		"curl": `curl -f -X LOCK -d '{"ID":"7f3a","Who":"alice@laptop","Path":""}' $url/terraform/shop.lock`,
 	}},

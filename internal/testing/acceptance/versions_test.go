@@ -328,7 +328,10 @@ func TestUndoRunsAsPrinted(t *testing.T) {
 
 	c.Kill()
 	m = teamAt(t, startTestCluster(t, 3, flags...).startBalancer(), "")
-	follow("The cluster is lost", "backup="+backup)
+	if page, err = os.ReadFile("../../../packaging/docs/without-init.md"); err != nil {
+		t.Fatal(err)
+	}
+	follow("Recover a lost cluster", "backup="+backup)
 	m.wantValue("/terraform/shop", "good")
 	m.wantValue("/config/web", "good")
 }

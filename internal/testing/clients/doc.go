@@ -1,4 +1,4 @@
-// Package clients runs the recipes of packaging/docs/tools.md with the real programs. `make test-clients` runs the tests.
+// Package clients runs the recipes of the manual with the real programs. `make test-clients` runs the tests.
 //
 // The cluster is that of the first day: three nodes from init and join, behind the Caddy of 'estorajed print', with TLS.
 // It has the tokens and rules that the page prints. Each tool writes from one home folder. Then a node is killed, and

@@ -2,7 +2,6 @@ package clients
 
 import (
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,29 +12,32 @@ const repoRoot = "../../.."
 
 var (
 	blockRE  = regexp.MustCompile(`(?m)(?:^    .*\n)+`)
-	tokenRE  = regexp.MustCompile("Token: `estorajed (token [^`]+)`")
+	tokenRE  = regexp.MustCompile("(?:Token: `|\\$ )estorajed (token [^`\n]+)")
 	prefixRE = regexp.MustCompile(`-write=(\S+)`)
-	ruleRE   = regexp.MustCompile("Rules: `estorajed (rule [^`]+)`")
+	ruleRE   = regexp.MustCompile("(?:Rules: `|\\$ )estorajed (rule [^`\n]+)")
 )
 
 // A recipe is one section of a page of the manual.
 type recipe struct {
 	text   string
-	blocks []string // without their indentation
+	blocks []string // without their indentation, and without those that show a command's output
 	token  []string // the arguments of estorajed that make the token
 	prefix string   // what the token may write
 	rules  []string // the arguments of estorajed that set the rules
 }
 
-// readRecipes returns the sections of a page by their headings.
-func readRecipes(t *testing.T, page string) map[string]recipe {
+// readRecipes returns the recipes by their headings: each section of the page of tools, and Terraform's whole page.
+func readRecipes(t *testing.T) map[string]recipe {
 	t.Helper()
 	recipes := map[string]recipe{}
-	for _, section := range strings.Split(readFile(t, filepath.Join(repoRoot, "packaging/docs", page)), "\n## ")[1:] {
+	sections := strings.Split(readFile(t, repoRoot+"/packaging/docs/tools.md"), "\n## ")[1:]
+	for _, section := range append(sections, strings.TrimPrefix(readFile(t, repoRoot+"/packaging/docs/terraform.md"), "# ")) {
 		heading, text, _ := strings.Cut(section, "\n")
 		r := recipe{text: text}
 		for _, block := range blockRE.FindAllString(text, -1) {
-			r.blocks = append(r.blocks, strings.ReplaceAll("\n"+block, "\n    ", "\n")[1:])
+			if !strings.HasPrefix(block, "    $ ") {
+				r.blocks = append(r.blocks, strings.ReplaceAll("\n"+block, "\n    ", "\n")[1:])
+			}
 		}
 		if match := tokenRE.FindStringSubmatch(text); match != nil {
 			r.token = strings.Fields(match[1])
@@ -52,7 +54,7 @@ func readRecipes(t *testing.T, page string) map[string]recipe {
 }
 
 func TestEachRecipeIsRunOrMarked(t *testing.T) {
-	recipes := readRecipes(t, "tools.md")
+	recipes := readRecipes(t)
 	for _, tool := range allTools() {
 		if recipes[tool.section].token == nil {
 			t.Errorf("the page has no section %q with a token", tool.section)

@@ -26,7 +26,7 @@ func TestPrometheusFindsNodesThatJoinAndKeepsDeadOnes(t *testing.T) {
 		t.Skip("-tools does not name prometheus")
 	}
 	t.Parallel()
-	c, recipe, token := startCluster(t, 4), readRecipes(t, "tools.md")["Prometheus"], filepath.Join(t.TempDir(), "token")
+	c, recipe, token := startCluster(t, 4), readRecipes(t)["Prometheus"], filepath.Join(t.TempDir(), "token")
 	writeFile(t, token, c.Run(t, recipe.token...)+"\n")
 	config := c.Run(t, "print", "prometheus")
 	checkFirstJob(t, config, strings.NewReplacer(

@@ -42,7 +42,7 @@ type trial struct {
 
 func TestRecipesSurviveTheLossOfANode(t *testing.T) {
 	t.Parallel()
-	c, recipes := startCluster(t, 3), readRecipes(t, "tools.md")
+	c, recipes := startCluster(t, 3), readRecipes(t)
 	tokens, readTokens := map[string]string{}, map[string]string{}
 	for heading, r := range recipes { // also those that are not run, whose tokens and rules must be valid
 		if r.token != nil {

@@ -36,7 +36,7 @@ func heavyTools() []tool {
 	const plugins = "/usr/share/maven-repo/org/apache/maven/plugins/"
 	return []tool{
 		{name: "bazel", section: "Bazel", script: "bazel.sh", needs: []string{"bazel"}, packages: "bazel-bootstrap", cache: true, counted: "bazel/ac/"},
-		{name: "gradle", section: "Gradle", script: "gradle.sh", needs: []string{"gradle"}, packages: "gradle", cache: true},
+		{name: "gradle", section: "Use a cache from CI", script: "gradle.sh", needs: []string{"gradle"}, packages: "gradle", cache: true},
 		{
 			name: "maven", section: "Maven", script: "maven.sh",
 			needs:    []string{"mvn", plugins + "maven-install-plugin", plugins + "maven-deploy-plugin"},

@@ -1,7 +1,6 @@
 # Java ignores HOME.
 export GRADLE_USER_HOME="$HOME/.gradle" GRADLE_OPTS=-Dorg.gradle.daemon=false
-
-trust_store
+export CACHE_URL=$url CACHE_TOKEN=$token CACHE_CA="$(cat "$ca")"
 
 # The output is random, so only the cache can give the reader the same one.
 echo "rootProject.name = 'shop'" >settings.gradle
@@ -27,8 +26,7 @@ writer() {
 
 # The reader may not store the task that it misses. It must still get the next one from the cache.
 reader() {
-	token=$read_token
-	export CACHE_PUSH=false
+	export CACHE_TOKEN=$read_token CACHE_PUSH=false
 	step 1
 	cmp out "$shared/out"
 }

@@ -21,8 +21,9 @@ END
 # The writer's second run dies while it holds the lock.
 writer() {
 	step 1
-	export TF_VAR_value=first
 	step 2
+	export TF_VAR_value=first
+	step 3
 	status=0
 	terraform apply -var crashes=1 || status=$?
 	test $status = 137
@@ -30,9 +31,10 @@ writer() {
 
 reader() {
 	step 1
+	step 2
 	test "$(terraform output -raw value)" = first
 	export TF_VAR_value=second
-	if (step 2) >refusal 2>&1; then
+	if (step 3) >refusal 2>&1; then
 		echo 'the lock kept nobody out'
 		exit 1
 	fi
@@ -40,11 +42,14 @@ reader() {
 	id=$(tr '\n' ' ' <refusal | sed -En 's/.*already locked: +ID=([0-9a-f-]{36}).*/\1/p')
 	test -n "$id"
 	test "$(terraform output -raw value)" = first
+	step 6
 	step 3
-	step 2
 	test "$(terraform output -raw value)" = second
 	token=$read_token
 	step 1
+	step 2
 	export TF_CLI_ARGS_plan=-detailed-exitcode
 	step 4
+	step 5
+	grep second before.tfstate
 }
