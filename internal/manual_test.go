@@ -17,7 +17,7 @@ import (
 // Paths in this file are relative to the root of the repository.
 const (
 	manualContents = "packaging/README.md"
-	manualPages    = "packaging/docs/*"
+	manualPages    = "packaging/docs/*/*"
 	installedDocs  = "/usr/share/doc/estorajed"
 )
 
@@ -53,8 +53,21 @@ func TestLinksResolveInThePackage(t *testing.T) {
 	}
 }
 
+// Released programs and alert rules stay in use, and go on printing these addresses.
+func TestReleasedAddressesStillLeadToAPage(t *testing.T) {
+	installed := packageContents(t)
+	for address := range strings.FieldsSeq(repoText(t, "internal/testing/released-addresses.txt")) {
+		if problem := linkProblem(t, root, address); problem != "" {
+			t.Errorf("%s: %s", address, problem)
+		}
+		if file, _, _ := strings.Cut(address, "#"); installed[path.Join(installedDocs, file)] == "" {
+			t.Errorf("the package lacks %s", file)
+		}
+	}
+}
+
 func TestConfigurationForAnOwnCAIsValid(t *testing.T) {
-	_, rest, _ := strings.Cut(repoText(t, "packaging/docs/without-init.md"), "```yaml\n")
+	_, rest, _ := strings.Cut(repoText(t, "packaging/docs/setup/without-init.md"), "```yaml\n")
 	file, _, _ := strings.Cut(rest, "```")
 	c, err := config.Parse(config.Sources{
 		Environ:  []string{"ESTORAJED_CONFIG=own-ca.yaml"},
@@ -70,7 +83,7 @@ func TestConfigurationForAnOwnCAIsValid(t *testing.T) {
 
 // make test-package runs these commands.
 func TestFirstDayIsShort(t *testing.T) {
-	if n := len(regexp.MustCompile(`(?m)^    \w+\$ `).FindAllString(repoText(t, "packaging/docs/first-day.md"), -1)); n == 0 || n > 15 {
+	if n := len(regexp.MustCompile(`(?m)^    \w+\$ `).FindAllString(repoText(t, "packaging/docs/setup/first-day.md"), -1)); n == 0 || n > 15 {
 		t.Errorf("the first day has %d commands, want 1 to 15", n)
 	}
 }
@@ -158,7 +171,7 @@ func TestErrorsOfBalancersHaveCodesOfTheTable(t *testing.T) {
 // A shell empties the file of > before the command runs, and a pipe hides that it has failed.
 func TestNoCommandOfTheManualCanEmptyAFile(t *testing.T) {
 	risky := regexp.MustCompile(`(?m)\bestorajed [a-z][^\n\x60|;&#]*( >[^>&/]| >/[^d]|\| *(sudo )?(tee|install|gzip)).*`)
-	for _, page := range slices.Concat(repoFiles(t, "packaging/docs/*.md"), repoFiles(t, "dashboards/*.md"), []string{"README.md", "packaging/README.md"}) {
+	for _, page := range slices.Concat(repoFiles(t, manualPages), repoFiles(t, "dashboards/*.md"), []string{"README.md", "packaging/README.md"}) {
 		for _, line := range risky.FindAllString(repoText(t, page), -1) {
 			t.Errorf("%s: use the command's own way to write a file: %s", page, line)
 		}

@@ -163,7 +163,7 @@ func TestEmptyLinesBeforeRequestAreIgnored(t *testing.T) {
 	}
 }
 
-// Scripts search for "ETag", as packaging/docs/http.md and the RFC spell it. Go's canonical spelling would be "Etag".
+// Scripts search for "ETag", as packaging/docs/use/http.md and the RFC spell it. Go's canonical spelling would be "Etag".
 func TestETagHeaderSpelling(t *testing.T) {
 	addr := startServer(t, testConfig(&memKeys{}, nil))
 	for _, request := range []string{

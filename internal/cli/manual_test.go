@@ -12,9 +12,9 @@ import (
 
 func TestTablesOfTheManualMatchTheCode(t *testing.T) {
 	for _, table := range []struct{ page, name, want string }{
-		{"settings.md", "flags", flagsMarkdown()},
-		{"commands.md", "commands", commandsMarkdown()},
-		{"errors.md", "codes", codesMarkdown()},
+		{"reference/settings.md", "flags", flagsMarkdown()},
+		{"reference/commands.md", "commands", commandsMarkdown()},
+		{"reference/errors.md", "codes", codesMarkdown()},
 	} {
 		path := "../../packaging/docs/" + table.page
 		begin, end := "<!-- "+table.name+": written by 'make rewrite' -->\n", "<!-- end of "+table.name+" -->\n"

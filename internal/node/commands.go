@@ -143,7 +143,7 @@ func (n *Node) diskWarning(nodes string) string {
 	if n.config.Network == nil {
 		return ""
 	}
-	return "; warning: the keys on the disk of " + nodes + " still open this cluster: wipe that disk, or change the CA as tls.md describes"
+	return "; warning: the keys on the disk of " + nodes + " still open this cluster: wipe that disk, or change the CA as the manual's setup/tls.md describes"
 }
 
 // requestRemoval adds the node's removal to intent. If the removal lowers the number of copies per key, it returns the

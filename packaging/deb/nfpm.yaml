@@ -48,6 +48,10 @@ contents:
   # The manual keeps the layout of the repository, so that its links resolve. Compressed pages would break them.
   - {src: packaging/README.md, dst: /usr/share/doc/estorajed/packaging/README.md, file_info: {mode: 0644}}
   - {src: packaging/docs/*.md, dst: /usr/share/doc/estorajed/packaging/docs/, file_info: {mode: 0644}}
+  - {src: packaging/docs/setup/*.md, dst: /usr/share/doc/estorajed/packaging/docs/setup/, file_info: {mode: 0644}}
+  - {src: packaging/docs/use/*.md, dst: /usr/share/doc/estorajed/packaging/docs/use/, file_info: {mode: 0644}}
+  - {src: packaging/docs/operate/*.md, dst: /usr/share/doc/estorajed/packaging/docs/operate/, file_info: {mode: 0644}}
+  - {src: packaging/docs/reference/*.md, dst: /usr/share/doc/estorajed/packaging/docs/reference/, file_info: {mode: 0644}}
   - {src: dashboards/*.md, dst: /usr/share/doc/estorajed/dashboards/, file_info: {mode: 0644}}
   - {src: ../../../estorajed/Caddyfile, dst: /usr/share/doc/estorajed/packaging/Caddyfile, type: symlink}
   - {src: ../../../estorajed/nginx.conf, dst: /usr/share/doc/estorajed/packaging/nginx.conf, type: symlink}

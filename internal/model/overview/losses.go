@@ -18,7 +18,7 @@ func (o *Cluster) WaysOut(adminPort int) []apitypes.Advice {
 	return slices.DeleteFunc(a.list, func(advice apitypes.Advice) bool { return advice.Command == "" })
 }
 
-// onLosses follows packaging/docs/lost-disks.md. It gives up only nodes that are down: one whose etcd has failed has its
+// onLosses follows packaging/docs/operate/lost-disks.md. It gives up only nodes that are down: one whose etcd has failed has its
 // keys.
 func (a *adviser) onLosses() {
 	hasMajority := a.etcdHasMajority()

@@ -36,43 +36,43 @@ var manualPages = []struct {
 	before backstage
 }{
 	// These two come first. They show what the node remembers of earlier pages: revoked tokens, and sizes.
-	{"policy.md", backstage{
+	{"setup/policy.md", backstage{
 		"estorajed policy apply": "sed s/200GiB/300GiB/ policy.yaml >edited; mv edited policy.yaml",
 		"estorajed revoke":       notRun,
 	}},
-	{"rules.md", backstage{"estorajed rules": "until estorajed rules | grep 'files/.*0 % of'; do :; done"}},
-	{"tokens.md", nil},
-	{"tls.md", nil},
-	{"load-balancer.md", nil},
-	{"tools.md", backstage{"estorajed rules": `put gradle/a 1
+	{"use/rules.md", backstage{"estorajed rules": "until estorajed rules | grep 'files/.*0 % of'; do :; done"}},
+	{"setup/tokens.md", nil},
+	{"setup/tls.md", nil},
+	{"setup/load-balancer.md", nil},
+	{"use/tools.md", backstage{"estorajed rules": `put gradle/a 1
 		until estorajed rules | grep 'gradle/.*evicts.* % '; do estorajed get gradle/a; done`}},
-	{"backup.md", backstage{
+	{"operate/backup.md", backstage{
 		"estorajed export backup":   "put greeting hello; put photos/cat.jpg meow; put photos/dog.jpg woof",
 		"estorajed import Pictures": "mkdir Pictures; echo a >Pictures/a.jpg",
 		"estorajed import plans":    "echo " + windowsZip + " | base64 -d >plans.zip",
 	}},
-	{"page.md", nil},
-	{"browsers.md", nil},
-	{"http.md", backstage{"curl -f -T": "echo meow >cat.png"}},
-	{"keys.md", backstage{"estorajed put photos": "echo meow >cat.png"}},
-	{"commands.md", backstage{"estorajed ls": "put greeting hello; put photos/cat.png meow"}},
-	{"expiry.md", backstage{"estorajed rule": "put cache/a old"}},
-	{"quotas.md", backstage{"estorajed du": "put config/app 1234567890; put config/web 1; put logs/a 123"}},
-	{"versions.md", nil},
-	{"listing.md", backstage{"curl": "for k in 2026/beach 2026/snow cat; do put photos/$k.jpg meow; done"}},
-	{"waiting.md", backstage{"estorajed watch": notRun, "curl -f -N": notRun}},
-	{"webdav.md", backstage{"curl": "put photos/cat.jpg meow"}},
-	{"errors.md", nil},
-	{"recipes.md", backstage{"./increment": `sed -n '/^    # increment/,/^$/p' "$page" >increment; chmod +x increment`}},
-	{"lock.md", backstage{
+	{"use/page.md", nil},
+	{"use/browsers.md", nil},
+	{"use/http.md", backstage{"curl -f -T": "echo meow >cat.png"}},
+	{"use/keys.md", backstage{"estorajed put photos": "echo meow >cat.png"}},
+	{"reference/commands.md", backstage{"estorajed ls": "put greeting hello; put photos/cat.png meow"}},
+	{"use/expiry.md", backstage{"estorajed rule": "put cache/a old"}},
+	{"use/quotas.md", backstage{"estorajed du": "put config/app 1234567890; put config/web 1; put logs/a 123"}},
+	{"use/versions.md", nil},
+	{"use/listing.md", backstage{"curl": "for k in 2026/beach 2026/snow cat; do put photos/$k.jpg meow; done"}},
+	{"use/waiting.md", backstage{"estorajed watch": notRun, "curl -f -N": notRun}},
+	{"use/webdav.md", backstage{"curl": "put photos/cat.jpg meow"}},
+	{"reference/errors.md", nil},
+	{"use/recipes.md", backstage{"./increment": `sed -n '/^    # increment/,/^$/p' "$page" >increment; chmod +x increment`}},
+	{"use/lock.md", backstage{
 		"estorajed lock locks": `printf '#!/bin/sh\necho deploying\n' | tee deploy.sh >backup.sh; chmod +x *.sh`,
 		"estorajed lock -wait": "put 'locks/backup?ttl=1h' 'web1 4711 X'",
 	}},
-	{"terraform.md", backstage{
+	{"use/terraform.md", backstage{
 		"terraform init": notRun, "terraform plan": notRun, "estorajed ls": "put terraform/shop {}",
 		"curl": `curl -f -X LOCK -d '{"ID":"7f3a","Who":"alice@laptop","Path":""}' $url/terraform/shop.lock`,
 	}},
-	{"undo.md", backstage{
+	{"operate/undo.md", backstage{
 		"estorajed versions terraform": `estorajed rule -keep terraform/=90d -keep config/=30d
 			put terraform/shop "$(printf %7861s)"; put config/app 1234567890; put config/web 1234
 			etag=$(curl -fI -o /dev/null -w '%header{etag}' $url/terraform/shop)

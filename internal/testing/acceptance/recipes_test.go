@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	recipesPage   = "../../../packaging/docs/recipes.md"
+	recipesPage   = "../../../packaging/docs/use/recipes.md"
 	recipeTimeout = 50 * time.Second // less than a long poll, so that a missed change fails the test
 )
 

@@ -119,7 +119,7 @@ func (c testCluster) removeOverTLS(i int) (out string) {
 
 func TestSystemCAIsChangedAfterALostDiskAsPrinted(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../packaging/docs/tls.md")
+	page, err := os.ReadFile("../../../packaging/docs/setup/tls.md")
 	_, section, _ := strings.Cut(string(page), "\n## Change the CA after a lost disk\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	steps := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(section, -1)

@@ -282,7 +282,7 @@ func TestImportLeavesLocksOutAndSaysWhatItReplaces(t *testing.T) {
 // TestUndoRunsAsPrinted makes each mistake of the manual's page, and runs the lines under its heading.
 func TestUndoRunsAsPrinted(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../packaging/docs/undo.md")
+	page, err := os.ReadFile("../../../packaging/docs/operate/undo.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -328,7 +328,7 @@ func TestUndoRunsAsPrinted(t *testing.T) {
 
 	c.Kill()
 	m = teamAt(t, startTestCluster(t, 3, flags...).startBalancer(), "")
-	if page, err = os.ReadFile("../../../packaging/docs/without-init.md"); err != nil {
+	if page, err = os.ReadFile("../../../packaging/docs/setup/without-init.md"); err != nil {
 		t.Fatal(err)
 	}
 	follow("Recover a lost cluster", "backup="+backup)

@@ -30,8 +30,8 @@ type recipe struct {
 func readRecipes(t *testing.T) map[string]recipe {
 	t.Helper()
 	recipes := map[string]recipe{}
-	sections := strings.Split(readFile(t, repoRoot+"/packaging/docs/tools.md"), "\n## ")[1:]
-	for _, section := range append(sections, strings.TrimPrefix(readFile(t, repoRoot+"/packaging/docs/terraform.md"), "# ")) {
+	sections := strings.Split(readFile(t, repoRoot+"/packaging/docs/use/tools.md"), "\n## ")[1:]
+	for _, section := range append(sections, strings.TrimPrefix(readFile(t, repoRoot+"/packaging/docs/use/terraform.md"), "# ")) {
 		heading, text, _ := strings.Cut(section, "\n")
 		r := recipe{text: text}
 		for _, block := range blockRE.FindAllString(text, -1) {

@@ -108,7 +108,7 @@ func (d *firstDay) followPage() {
 	var printed string // by init
 	var began time.Time
 	var joins []string
-	for _, c := range prompt.FindAllStringSubmatch(d.section("first-day.md", "# The first day"), -1) {
+	for _, c := range prompt.FindAllStringSubmatch(d.section("setup/first-day.md", "# The first day"), -1) {
 		var out string
 		switch where, line := c[1], c[2]; {
 		case where == "all":

@@ -12,7 +12,7 @@ import (
 
 // testLockTimer follows lock.md on two machines. A drop-in adds a time to the timer, as the test cannot wait for 03:00.
 func (d *firstDay) testLockTimer() {
-	blocks := regexp.MustCompile(`(?m)(^    .*\n+)+`).FindAllString(d.section("lock.md", "## From cron or systemd"), -1)
+	blocks := regexp.MustCompile(`(?m)(^    .*\n+)+`).FindAllString(d.section("use/lock.md", "## From cron or systemd"), -1)
 	makeToken, _, _ := strings.Cut(strings.TrimLeft(blocks[0], " $"), "\n")
 	d.asAdmin(makeToken)
 	machines := d.machines[:2]

@@ -103,7 +103,7 @@ func (u *unattended) awaitHealthy() {
 }
 
 func (u *unattended) testBalancer() {
-	for _, c := range prompt.FindAllStringSubmatch(u.section("first-day.md", "## 3. Start Caddy and Prometheus"), -1)[1:] {
+	for _, c := range prompt.FindAllStringSubmatch(u.section("setup/first-day.md", "## 3. Start Caddy and Prometheus"), -1)[1:] {
 		u.asAdmin(c[2])
 	}
 	u.awaitTimer()
@@ -241,7 +241,7 @@ func (u *unattended) testRollingPlaybook() {
 }
 
 func (u *unattended) testChangeOfCA() {
-	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(u.section("tls.md", "## Change the CA after a lost disk"), -1)
+	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(u.section("setup/tls.md", "## Change the CA after a lost disk"), -1)
 	u.machines[0].shell(blocks[0])
 	pin := regexp.MustCompile(`sha256:\w+`).FindString(u.h9.shell(blocks[1]))
 	for _, m := range u.machines {
@@ -279,7 +279,7 @@ func (u *unattended) testRecovery() {
 		m.shell("systemctl disable --now estorajed && find /var/lib/estorajed -mindepth 1 -delete && cp /usr/share/estorajed/estorajed.yaml /etc/estorajed/")
 		mustRun(u.t, "cp", u.dir+"/cluster.secret", m.rootDir+"/root/")
 	}
-	lost, commands := u.h9.read("/etc/caddy/Caddyfile"), prompt.FindAllStringSubmatch(u.section("undo.md", "## The cluster is lost"), -1)
+	lost, commands := u.h9.read("/etc/caddy/Caddyfile"), prompt.FindAllStringSubmatch(u.section("operate/undo.md", "## The cluster is lost"), -1)
 	u.during(func(n int) error {
 		if status, body := u.ask(n, "GET", "state", ""); status != http.StatusServiceUnavailable && body != "saved\n" {
 			return fmt.Errorf("GET: %d %s, want 503 or the value", status, body)
