@@ -19,7 +19,7 @@ type ban struct {
 	check     func(n ast.Node, imports map[string]string) string
 }
 
-// bans returns the rules that the import lists in house_test.go cannot express. The pure packages (key, ring and
+// bans returns the rules that the layers in house_test.go cannot express. The pure packages (key, ring and
 // register) must not use I/O, the clock, global randomness or goroutines.
 func bans() []ban {
 	pure := func(file string) bool {

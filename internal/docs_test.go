@@ -27,6 +27,12 @@ func readPage(t *testing.T, path string) string {
 	return string(text)
 }
 
+func TestMapBeginsWithTheLayers(t *testing.T) {
+	if rows := firstColumn(readPage(t, internalReadme), "| folder"); !slices.Equal(rows, layers) {
+		t.Errorf("%s lists the folders %q, want %q", internalReadme, rows, layers)
+	}
+}
+
 func TestPackageMapIsComplete(t *testing.T) {
 	rows := firstColumn(readPage(t, internalReadme), "| package under")
 	var packages []string
