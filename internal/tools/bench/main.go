@@ -187,7 +187,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 		progress("building the daemon")
 		var flags []string
 		if b.profilePath != "" {
-			flags = []string{"-tags=profile"}
+			flags = []string{"-tags=profile", "-trimpath", "-pgo=off"} // the profile must not depend on the last one
 		}
 		if b.binary, err = harness.Build(b.dir, flags...); err != nil {
 			return err
