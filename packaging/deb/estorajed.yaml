@@ -20,7 +20,7 @@ dataPath: /var/lib/estorajed
 
 ## Network
 
-# address or name that peers use to reach this node (default: 127.0.0.1)
+# address or name that peers use to reach this node (default: this node's host in -initialCluster, else 127.0.0.1)
 #host: 127.0.0.1
 
 # API port (default: 8000)
