@@ -11,7 +11,7 @@ import (
 )
 
 // release is the number of this release. The Makefile reads it from here.
-const release = "0.5"
+const release = "0.6"
 
 // A Build identifies the running program.
 type Build struct {

@@ -5,7 +5,7 @@ package release
 // gets a new level.
 type Level int
 
-// Up to Markers, level N is release 0.N.
+// Up to Restoring, level N is release 0.N.
 const (
 	First     Level = iota + 1
 	Moves           // partitions move, and nodes join and leave

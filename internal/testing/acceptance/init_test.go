@@ -63,7 +63,7 @@ var (
 )
 
 // onLaptop runs a script on a machine that has nothing but the line with export. In the script, "$0" is the program.
-func onLaptop(t *testing.T, export, script string) string {
+func onLaptop(t testing.TB, export, script string) string {
 	t.Helper()
 	cmd := exec.Command("sh", "-ec", export+"; "+script, binary)
 	cmd.Env = append(os.Environ(), "XDG_CACHE_HOME="+filepath.Dir(t.TempDir())) // the same for the whole test

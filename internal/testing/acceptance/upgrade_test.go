@@ -167,7 +167,7 @@ func (c testCluster) versions() (all []string) {
 			c.t.Errorf("%s runs %s but reports version %q", harness.NodeName(i), d.Binary, version)
 		}
 		// Only a node of this release knows the numbers.
-		release := cmp.Or(map[string]string{"acff133": "0.1", "7532159": "0.2", "79037c4": "0.3", "7e26c03d": "0.4"}[commit], "0.5")
+		release := cmp.Or(map[string]string{"acff133": "0.1", "7532159": "0.2", "79037c4": "0.3", "7e26c03d": "0.4", "557fc61a": "0.5"}[commit], "0.6")
 		if got := s.Members[j].Release; c.Nodes[0].Binary == binary && got != release {
 			c.t.Errorf("%s has the version %s and the release %q, want %s", harness.NodeName(i), version, got, release)
 		}

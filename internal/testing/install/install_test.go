@@ -29,7 +29,7 @@ func TestInstalledProgramServesKeys(t *testing.T) {
 	}
 	binary := filepath.Join(bin, "estorajed")
 	short := revision[:12] // a Go pseudo-version contains this much of the commit hash
-	if out := run(t, binary, "-version"); !strings.HasPrefix(out, "estorajed 0.5+"+short[:7]+" (revision "+short+",") {
+	if out := run(t, binary, "-version"); !strings.HasPrefix(out, "estorajed 0.6+"+short[:7]+" (revision "+short+",") {
 		t.Errorf("-version says %q, want version and revision of commit %s", out, short)
 	}
 

@@ -276,4 +276,11 @@ func (d *firstDay) testUpgradeFromRelease() {
 	first.run("test", "!", "-e", policyOf(first.backUp()))
 	first.shell("sudo estorajed policy adopt")
 	first.run("grep", "app", policyOf(first.backUp()))
+	curl(first, "-d", "new")
+	first.install(releasedVersion)
+	first.waitUntilServing()
+	if got := curl(first); got != "new" {
+		d.t.Errorf("after its downgrade, the node reads %q", got)
+	}
+	first.install(oldVersion)
 }

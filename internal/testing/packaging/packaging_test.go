@@ -93,7 +93,7 @@ func (m *machine) install(version string) string {
 func (m *machine) prepareInstall(version string) []string {
 	m.t.Helper()
 	mustRun(m.t, "cp", packageFile(version), m.rootDir+"/root/estorajed.deb")
-	return []string{"apt-get", "install", "-q", "-y", "/root/estorajed.deb"}
+	return []string{"apt-get", "install", "-q", "-y", "--allow-downgrades", "/root/estorajed.deb"}
 }
 
 func (c cluster) testInstall() {
