@@ -114,7 +114,7 @@ func tombstonesLimit(rate float64) float64 { return 0.18*rate*120 + 1500 }
 
 // runSteadily kills a node after a quarter of the time, and replaces its disk after a third.
 func (r *refiller) runSteadily(ctx context.Context, clients *fixedLoad, rate int) error {
-	header, line := "| minute | event | served a second | failed | p99, ms | files |", "| ---: | --- | ---: | ---: | ---: | ---: |"
+	header, line := "| minute | event | served a second | 429 | failed | p99, ms | files |", "| ---: | --- | ---: | ---: | ---: | ---: | ---: |"
 	for _, level := range steadyLevels {
 		header, line = header+" "+level.title+" |", line+" ---: |"
 	}
@@ -141,7 +141,7 @@ func (r *refiller) runSteadily(ctx context.Context, clients *fixedLoad, rate int
 		if limit := 1.5 * (everydayKeys + 2500 + tombstonesLimit(float64(rate))); float64(files) > limit { // files lag behind by a checkpoint
 			problems = append(problems, fmt.Errorf("%d files at the end, want at most %.0f", files, limit))
 		}
-		fmt.Printf("| %.1f | %s | %.0f | %d | %.0f | %d |", time.Since(began).Minutes(), event, float64(len(t.served))/length.Seconds(), t.sent-len(t.served), millis(t.p99()), files)
+		fmt.Printf("| %.1f | %s | %.0f | %d | %d | %.0f | %d |", time.Since(began).Minutes(), event, float64(len(t.served))/length.Seconds(), len(t.refused), t.failed(), millis(t.p99()), files)
 		var scrapes []string
 		for _, s := range r.servers {
 			text, err := scrape(s.metricsURL)
