@@ -98,11 +98,13 @@ func (c testCluster) replaceBinary(i int, next string) {
 	n.sudo(append([]string{"plan", "stop", harness.NodeName(i), "-wait"}, n.Flags...)...)
 	if next != binary {
 		page, err := os.ReadFile("../../../packaging/docs/operate/upgrade.md")
-		edit := regexp.MustCompile(`sed -i .*`).FindString(string(page))
-		if edit == "" {
+		edits := regexp.MustCompile(`(?m)^ {7}.*/etc/estorajed/.*`).FindAllString(string(page), -1)
+		if len(edits) == 0 {
 			c.t.Fatal("the manual has no command that edits the settings:", err)
 		}
-		onLaptop(c.t, ":", strings.ReplaceAll(edit, "/etc/estorajed", n.DataPath))
+		edits = append(edits, "sed -i /^secret:/d /etc/estorajed/estorajed.yaml") // init has written out what it implies
+		paths := strings.NewReplacer("sudo ", "", "/etc/estorajed/estorajed.yaml", n.settingsOf(), "/etc/estorajed", c.t.TempDir())
+		onLaptop(c.t, ":", paths.Replace(strings.Join(edits, "\n")))
 	}
 	n.stop()
 	n.Binary = next
