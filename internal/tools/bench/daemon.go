@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,22 +35,6 @@ func (b *bench) newDaemon(name string) (*harness.Daemon, error) {
 		return nil, err
 	}
 	d.Wrap = b.pinPrefix(serverCore)
-	return d, nil
-}
-
-// startDaemon starts a daemon and writes the given number of keys.
-func (b *bench) startDaemon(ctx context.Context, name string, keys int) (*harness.Daemon, error) {
-	d, err := b.newDaemon(name)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := timedStart(ctx, d); err != nil {
-		return nil, err
-	}
-	if _, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: fillConns, Count: keys, ValueSize: b.valueSize}); err != nil {
-		d.Kill()
-		return nil, fmt.Errorf("write the initial keys: %w", err)
-	}
 	return d, nil
 }
 
