@@ -28,7 +28,7 @@ func TestWorkloadsCoverWinsAndLosses(t *testing.T) {
 			t.Errorf("%q is not among %q", want, names)
 		}
 	}
-	if want := []string{"POST (callers: 32)", "1 POST to 4 GET (callers: 32)", "1 POST to 4 GET, keys four times the cache (callers: 32)", "POST, new keys (callers: 32)"}; !slices.Equal(deferring, want) {
+	if want := []string{"POST (callers: 32)", "1 POST to 4 GET (callers: 32)", "1 POST to 4 GET, keys four times the cache (callers: 32)", "1 POST to 4 GET, TLS and a token, through Caddy (callers: 32)", "POST, new keys (callers: 32)"}; !slices.Equal(deferring, want) {
 		t.Errorf("deferred work counts for %q, want %q", deferring, want)
 	}
 }
