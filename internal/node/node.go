@@ -155,6 +155,7 @@ type Node struct {
 	faultState      faultState
 	fullDetector    fullDetector
 	largest         atomic.Pointer[[]apitypes.Folder] // nil unless the disk is full
+	removed         atomic.Bool                       // etcd has confirmed that the cluster no longer needs this node
 	removalReported atomic.Bool                       // another node has said that this one was removed
 	hasStranger     atomic.Bool                       // see onStranger
 	leaving         atomic.Bool                       // true while handOffPartitions waits for partitions to move to other nodes

@@ -57,7 +57,7 @@ func (n *Node) run(ctx context.Context) error {
 	} else if runCtx.Err() != nil {
 		err = nil // the node was stopped during startup
 	}
-	err = errors.Join(err, n.stop(&t))
+	err = errors.Join(err, n.stop(ctx, &t))
 	if err == nil {
 		err = context.Cause(n.haltCtx)
 	}
@@ -90,7 +90,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 		return err
 	}
 
-	t.store = t.launch(taskCtx, n.cluster.Run, n.runStore, p.replica.Run,
+	t.store = t.launch(taskCtx, n.runCluster, n.runStore, p.replica.Run,
 		func(ctx context.Context) error {
 			return p.store.Scrub(ctx, store.Pace{Period: n.config.ScrubPeriod, BytesPerSecond: store.MaxScrubRate})
 		},
@@ -124,22 +124,23 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 
 // stop shuts the node's parts down from the top (the API) to the bottom (the store). Upper parts use lower parts, so
 // each part must stop completely before a lower one stops.
-func (n *Node) stop(t *tasks) error {
+func (n *Node) stop(ctx context.Context, t *tasks) error {
 	var errs []error
 	stopTask := func(t *task) { errs = append(errs, t.stop()) }
 	if t.repair != nil {
 		t.repair.cancel() // cancel repair first, so it does not compete with the last requests
 	}
 	stopTask(t.admin)
-	n.drain(t.api)     // load balancers and peers stop sending requests to this node
-	stopTask(t.hub)    // long polls are answered, and streams end
-	stopTask(t.api)    // client requests in flight finish
-	stopTask(t.repair) // canceled above; this only waits
-	stopTask(t.peers)  // peer requests in flight finish, and new ones are refused
-	n.disconnect()     // safe now, because the remaining tasks send no requests to peers
-	stopTask(t.store)  // the store and its background work stop; pending records are written to their files
-	n.stopCluster()    // etcd stops as late as possible, since the other voters may need its vote
-	n.flushTraces()    // last, because the steps above may produce spans
+	n.drain(t.api)       // load balancers and peers stop sending requests to this node
+	stopTask(t.hub)      // long polls are answered, and streams end
+	stopTask(t.api)      // client requests in flight finish
+	stopTask(t.repair)   // canceled above; this only waits
+	n.awaitLastPeer(ctx) // only after a removal, and not beyond the end of ctx
+	stopTask(t.peers)    // peer requests in flight finish, and new ones are refused
+	n.disconnect()       // safe now, because the remaining tasks send no requests to peers
+	stopTask(t.store)    // the store and its background work stop; pending records are written to their files
+	n.stopCluster()      // etcd stops as late as possible, since the other voters may need its vote
+	n.flushTraces()      // last, because the steps above may produce spans
 	return errors.Join(errs...)
 }
 

@@ -37,7 +37,8 @@ func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([
 	}
 	defer conn.Close()
 	var header metadata.MD
-	ctx = metadata.NewOutgoingContext(ctx, metadata.Join(encodeHandshake(p.handshake(node, 0)), p.announcement()))
+	extra, _ := metadata.FromOutgoingContext(ctx)
+	ctx = metadata.NewOutgoingContext(ctx, metadata.Join(extra, encodeHandshake(p.handshake(node, 0)), p.announcement()))
 	question := &wire.Question{}
 	if p.config.Policy != nil {
 		question.Policy = p.config.Policy.Serial()
@@ -70,6 +71,15 @@ func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([
 	return list, nil
 }
 
+// removedKey is the header with which a removed node asks to be refused at once, in spite of Config.HasLeft.
+const removedKey = "removed"
+
+// KnowsRemoval reports whether the node at address has saved that this node is no longer a member.
+func (p *Peers) KnowsRemoval(ctx context.Context, node ring.NodeID, address string) bool {
+	_, err := p.Recall(metadata.AppendToOutgoingContext(ctx, removedKey, "true"), node, address)
+	return errors.Is(err, ErrExpelled)
+}
+
 // Recall is the server side of Peers.Recall.
 func (s *server) Recall(ctx context.Context, q *wire.Question) (*wire.Memory, error) {
 	header, _ := metadata.FromIncomingContext(ctx)
@@ -77,6 +87,9 @@ func (s *server) Recall(ctx context.Context, q *wire.Question) (*wire.Memory, er
 	if err == nil {
 		s.peers.heed(h)
 		err = s.peers.checkSender(h)
+	}
+	if hasLeft := s.peers.config.HasLeft; err == nil && len(header.Get(removedKey)) > 0 && hasLeft != nil && hasLeft(ring.NodeID(h.GetNode())) {
+		return nil, &refusal{reasonExpelled, "the sender has left the cluster"}
 	}
 	if err == nil && s.peers.connectedToOther(h) {
 		// Not reported as a refusal: after a crash, the old session may outlast a quick restart.
