@@ -134,8 +134,12 @@ func TestSystemCloneDoesNotTakeOver(t *testing.T) {
 	for i := range 2 { // they know better only once they have connected to it, and a read does not need that
 		poll.Until(t, formTimeout, func() error { return c.checkSeesAllNodes(t, i) })
 	}
-	if err := checkRefusesToStart(clone, []string{"node_3 is already running", "is connected to it"}); err != nil {
+	if err := checkRefusesToStart(clone, nil); err != nil {
 		t.Error(err)
+	}
+	// The clone is also a start behind by now. A peer that still calls the old address tells it that first.
+	if log := clone.Log(); !strings.Contains(log, "is connected to it), so this data directory is a clone") && !strings.Contains(log, "start number 2 was already seen") {
+		t.Error("the clone does not say why it was refused")
 	}
 	c.awaitValue()
 }
