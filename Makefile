@@ -1,6 +1,6 @@
 # CI runs these same targets. They need Go, git, make and a module proxy. A target's help text lists any other needs.
 .DEFAULT_GOAL := help
-.PHONY: help build run image deb dist start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger tofu nfpm cluster check test test-rules test-system test-ways-out test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint lint-format lint-vet lint-idioms lint-static lint-dead lint-modules rewrite proto reproducible vulnerabilities clean
+.PHONY: help build run image deb dist start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade test-upgrade-older caddy prometheus jaeger tofu nfpm cluster check test test-rules test-system test-ways-out test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint lint-format lint-vet lint-idioms lint-static lint-dead lint-modules rewrite proto reproducible vulnerabilities clean
 
 BINARY    := bin/estorajed
 ARCH      ?= amd64 arm64
@@ -19,8 +19,10 @@ VULNDB    ?=
 SHOTS     ?=
 DATA      ?= data-cluster
 TREE      ?= bin/.debian
-# The commits of the releases 0.1 to 0.5. make test-upgrade checks that each works in a cluster with the current code.
-RELEASED  := acff133 7532159 79037c4 7e26c03d 557fc61a
+# The commits of the releases 0.1 to 0.6. Each must work in a cluster with the current code.
+RELEASED  := acff133 7532159 79037c4 7e26c03d 557fc61a 69e46b44
+LAST      := $(lastword $(RELEASED))
+OLDER     := $(filter-out $(LAST),$(RELEASED))
 # Go module versions of the third-party programs that are built below. They can differ from the release numbers: module
 # v0.316 is Prometheus 3.16, and module v1.75 contains Jaeger 2.12.
 CADDY     := v2.11.9
@@ -57,7 +59,7 @@ having     = $(sort $(patsubst %/,%,$(dir $(shell grep -rl --include='*_test.go'
 # Binaries for releases and benchmarks are optimised with the profile in cmd/estorajed/default.pgo. Using a profile
 # recompiles every package, so the targets on the next line turn it off and share the same cached packages. The tests of
 # the image, the Debian package and the dashboards keep the profile, because they run the build that is shipped.
-released check test test-system test-ways-out test-upgrade test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
+check test test-system test-ways-out test-upgrade test-upgrade-older test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' Makefile
@@ -204,26 +206,28 @@ test-platforms: bin/vmlinuz ## the portable code that a Mac runs, with power cut
 	OTHER_BUILDS='$(CURDIR)/bin/portable/estorajed $(CURDIR)/bin/cross/linux-arm/emulated' BUILD_386='$(CURDIR)/bin/cross/linux-386/estorajed' \
 		KERNEL='$(CURDIR)/bin/vmlinuz' go test -tags system -vet=off -count=1 -run '^TestPlatform' -v ./internal/testing/acceptance
 
-released: ## bin/released/COMMIT, the daemon of each released version
-	@for commit in $(RELEASED); do \
-		test ! -x bin/released/$$commit || continue; \
-		git cat-file -e "$$commit^{commit}" 2>/dev/null || { echo "this clone lacks the commit of the released version $$commit: git fetch --unshallow"; exit 1; }; \
-		echo "building the released version $$commit"; \
-		rm -rf bin/.released && mkdir -p bin/.released && git archive "$$commit" | tar -x -C bin/.released && \
-		number=$$(sed -n 's/^const release = "\(.*\)"$$/\1+/p' bin/.released/internal/cli/*.go 2>/dev/null || true) && \
-		go build -C bin/.released -buildvcs=false -ldflags "-X main.version=$$number$$commit" -o ../released/$$commit ./cmd/estorajed || exit; \
-		rm -rf bin/.released; \
-	done
+released: $(addprefix bin/released/,$(RELEASED)) ## bin/released/COMMIT, the daemon of each released version
+
+bin/released/%:
+	@git cat-file -e '$*^{commit}' 2>/dev/null || { echo 'this clone lacks the commit of the released version $*: git fetch --unshallow'; exit 1; }
+	@echo 'building the released version $*'
+	@source=bin/.released-$* && rm -rf $$source && mkdir -p $$source && git archive $* | tar -x -C $$source && \
+		number=$$(sed -n 's/^const release = "\(.*\)"$$/\1+/p' $$source/internal/cli/*.go 2>/dev/null || true) && \
+		go build -C $$source -pgo=off -buildvcs=false -ldflags "-X main.version=$${number}$*" -o ../released/$* ./cmd/estorajed && \
+		rm -rf $$source
 
 # The rolling upgrades take longest, and tolerate no failed request. So they do not share the machine with the other tests.
 ROLLING      := ^TestUpgrade(NodeByNode|ThreeNodesBecomeSixAndThree)$$
-ROLLING_FROM  = $(shell printf '%s\n' $(RELEASED) | awk -v part='$(or $(PART),1/1)' 'BEGIN { split(part, p, "/") } NR % p[2] == p[1] % p[2]')
+ROLLING_FROM  = $(shell printf '%s\n' $(OLDER) | awk -v part='$(or $(PART),1/1)' 'BEGIN { split(part, p, "/") } NR % p[2] == p[1] % p[2]')
 upgrade       = RELEASED='$(addprefix $(CURDIR)/bin/released/,$1)' go test -tags system -count=1 -timeout 30m -v ./internal/testing/acceptance
 
-test-upgrade: caddy released ## released versions and the current code in one cluster, replaced node by node under load, and mixed from the start; PART=1/2 replaces only every second version, and the last
-	$(call upgrade,$(RELEASED)) -run '^TestUpgrade' -skip '$(ROLLING)'; status=$$?; \
-	$(call upgrade,$(sort $(ROLLING_FROM) $(lastword $(RELEASED)))) -run '^TestUpgradeNodeByNode$$' || status=1; \
-	$(call upgrade,$(ROLLING_FROM)) -run '$(ROLLING)' -skip NodeByNode && exit $$status
+test-upgrade: caddy bin/released/$(LAST) ## the last release and the current code in one cluster, replaced node by node under load, and mixed from the start
+	$(call upgrade,$(LAST)) -run '^TestUpgrade' -skip '$(ROLLING)'; status=$$?; \
+	$(call upgrade,$(LAST)) -run '$(ROLLING)' -parallel 1 && exit $$status
+
+test-upgrade-older: caddy released ## the same for all earlier releases; PART=1/2 replaces only every second one node by node
+	$(call upgrade,$(OLDER)) -run '^Test(Old)?Upgrade' -skip '$(ROLLING)'; status=$$?; \
+	$(call upgrade,$(ROLLING_FROM)) -run '$(ROLLING)' -parallel 1 && exit $$status
 
 test-compose: caddy prometheus jaeger ## docker-compose.yml from start to clear, with stand-ins for missing images (needs Docker, docker-compose, busybox-static)
 	@# An interrupted test must not leave its stand-ins under the official names, where 'make start' would use them.
@@ -239,10 +243,10 @@ debian-tree: ## the Debian root file system that make test-package boots; TREE=f
 	}
 
 # The package of the last release, from its own files.
-RELEASED_DEB := bin/deb/v0-test0/.$(lastword $(RELEASED))
-$(RELEASED_DEB): | released nfpm
-	rm -rf $(@D) bin/.package && mkdir -p bin/.package/bin/deb bin/.package/out bin/deb && git archive $(lastword $(RELEASED)) | tar -x -C bin/.package
-	cp bin/released/$(lastword $(RELEASED)) bin/.package/bin/deb/estorajed && cp bin/nfpm bin/.package/bin/
+RELEASED_DEB := bin/deb/v0-test0/.$(LAST)
+$(RELEASED_DEB): | bin/released/$(LAST) nfpm
+	rm -rf $(@D) bin/.package && mkdir -p bin/.package/bin/deb bin/.package/out bin/deb && git archive $(LAST) | tar -x -C bin/.package
+	cp bin/released/$(LAST) bin/.package/bin/deb/estorajed && cp bin/nfpm bin/.package/bin/
 	bin/.package/packaging/deb/build.sh $$(go env GOHOSTARCH) v0-test0 out && mv bin/.package/out $(@D) && rm -rf bin/.package && touch $@
 
 test-package: debian-tree caddy prometheus $(RELEASED_DEB) ## the Debian package on three machines, from install to purge, and the manual's first day (needs root, systemd-container, iproute2, curl, lintian, ansible-core and groff-base); TREE as above

@@ -64,7 +64,7 @@ func (c testCluster) changeReleases(binaries ...string) {
 		team, leaked := first.sudo("token", name, "-read=", "-write=", "-ttl=1d"), first.sudo("token", name+"-leaked", "-read=", "-ttl=1d")
 		export += "; k=" + name + "/kept; " + fmt.Sprintf("run() { %q \"$@\"; }", first.Binary)
 		onLaptop(c.t, export, `run revoke `+name+`-leaked; run rule -keep $k=1d; echo old | run put $k; echo new | run put $k`)
-		if first.Binary == binary {
+		if hasSecret(c.t, first.Binary) {
 			onLaptop(c.t, export, fmt.Sprintf(`run export %[1]s; run record backup %[1]s`, filepath.Join(c.t.TempDir(), "backup.tar")))
 		}
 		for i := range c.Nodes {
@@ -92,11 +92,11 @@ func (c testCluster) changeReleases(binaries ...string) {
 	c.tokenLine(0, "last", "-read=")
 }
 
-// replaceBinary restarts a node with its stored settings. For a downgrade, it edits them as the manual says.
+// replaceBinary restarts a node with its stored settings. For a downgrade to 0.5, it edits them as the manual says.
 func (c testCluster) replaceBinary(i int, next string) {
 	n := c.node(i)
 	n.sudo(append([]string{"plan", "stop", harness.NodeName(i), "-wait"}, n.Flags...)...)
-	if next != binary {
+	if !hasSecret(c.t, next) {
 		page, err := os.ReadFile("../../../packaging/docs/operate/upgrade.md")
 		edits := regexp.MustCompile(`(?m)^ {7}.*/etc/estorajed/.*`).FindAllString(string(page), -1)
 		if len(edits) == 0 {

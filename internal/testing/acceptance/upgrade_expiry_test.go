@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
-// TestUpgradeRefusesTTLUntilAllNodesHaveIt also checks that an old node carries a deadline, and accepts its expiry.
-func TestUpgradeRefusesTTLUntilAllNodesHaveIt(t *testing.T) {
+// TestOldUpgradeRefusesTTLUntilAllNodesHaveIt also checks that an old node carries a deadline, and accepts its expiry.
+func TestOldUpgradeRefusesTTLUntilAllNodesHaveIt(t *testing.T) {
 	t.Parallel()
 	forEachReleaseWithoutLists(t, func(t *testing.T, released string) {
 		c := newTestCluster(t, 3)
@@ -44,8 +44,8 @@ func TestUpgradeRefusesTTLUntilAllNodesHaveIt(t *testing.T) {
 	})
 }
 
-// TestUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem also goes back, as the manual says.
-func TestUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem(t *testing.T) {
+// TestOldUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem also goes back, as the manual says.
+func TestOldUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released string) {
 		if !hasFlag(t, released, "-expire") || hasFlag(t, released, "-keep") {
@@ -71,8 +71,8 @@ func TestUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem(t *testing.T) {
 	})
 }
 
-// TestUpgradeSaysWhatUndatedVersionsAndOlderNodesLeaveOpen also goes back, as the manual says.
-func TestUpgradeSaysWhatUndatedVersionsAndOlderNodesLeaveOpen(t *testing.T) {
+// TestOldUpgradeSaysWhatUndatedVersionsAndOlderNodesLeaveOpen also goes back, as the manual says.
+func TestOldUpgradeSaysWhatUndatedVersionsAndOlderNodesLeaveOpen(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released string) {
 		if !hasFlag(t, released, "-keep") || hasPolicy(t, released) {

@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
-// TestUpgradeListsOrNamesTheOldNodes upgrades a cluster that already has keys, and lists them at each stage.
-func TestUpgradeListsOrNamesTheOldNodes(t *testing.T) {
+// TestOldUpgradeListsOrNamesTheOldNodes upgrades a cluster that already has keys, and lists them at each stage.
+func TestOldUpgradeListsOrNamesTheOldNodes(t *testing.T) {
 	t.Parallel()
 	forEachReleaseWithoutLists(t, func(t *testing.T, released string) {
 		c := newTestCluster(t, 3)

@@ -17,8 +17,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
-// TestUpgradeKeepsOlderReleasesFromThePolicy uses the last release without a policy, which accepts the most.
-func TestUpgradeKeepsOlderReleasesFromThePolicy(t *testing.T) {
+// TestOldUpgradeKeepsOlderReleasesFromThePolicy uses the last release without a policy, which accepts the most.
+func TestOldUpgradeKeepsOlderReleasesFromThePolicy(t *testing.T) {
 	t.Parallel()
 	releases := slices.DeleteFunc(strings.Fields(os.Getenv("RELEASED")), func(released string) bool { return hasPolicy(t, released) })
 	released, file := releases[len(releases)-1], filepath.Join(t.TempDir(), "tokens.yaml")

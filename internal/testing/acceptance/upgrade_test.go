@@ -60,6 +60,9 @@ func hasFlag(t *testing.T, binary, flag string) bool {
 // hasPolicy reports whether a binary is of release 0.5 or later.
 func hasPolicy(t *testing.T, binary string) bool { return hasFlag(t, binary, "policy [ACTION]") }
 
+// hasSecret reports whether a binary is of release 0.6 or later.
+func hasSecret(t *testing.T, binary string) bool { return hasFlag(t, binary, "-secret") }
+
 // TestUpgradeNodeByNode upgrades three nodes from a released version to the current build, under load through the
 // balancer. One node is then downgraded and upgraded again. No request may fail, and no key may be lost.
 func TestUpgradeNodeByNode(t *testing.T) {
@@ -167,7 +170,7 @@ func (c testCluster) versions() (all []string) {
 			c.t.Errorf("%s runs %s but reports version %q", harness.NodeName(i), d.Binary, version)
 		}
 		// Only a node of this release knows the numbers.
-		release := cmp.Or(map[string]string{"acff133": "0.1", "7532159": "0.2", "79037c4": "0.3", "7e26c03d": "0.4", "557fc61a": "0.5"}[commit], "0.6")
+		release := cmp.Or(map[string]string{"acff133": "0.1", "7532159": "0.2", "79037c4": "0.3", "7e26c03d": "0.4", "557fc61a": "0.5", "69e46b44": "0.6"}[commit], "0.6")
 		if got := s.Members[j].Release; c.Nodes[0].Binary == binary && got != release {
 			c.t.Errorf("%s has the version %s and the release %q, want %s", harness.NodeName(i), version, got, release)
 		}

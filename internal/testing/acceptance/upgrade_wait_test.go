@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
-func TestUpgradeWaitsOrNamesTheOldNodes(t *testing.T) {
+func TestOldUpgradeWaitsOrNamesTheOldNodes(t *testing.T) {
 	t.Parallel()
 	forEachReleaseWithoutLists(t, func(t *testing.T, released string) {
 		c := newTestCluster(t, 3)
