@@ -48,7 +48,8 @@ func bans() []ban {
 
 // isExecutable reports whether the file belongs to an executable. Unlike a library, an executable may exit the process.
 func isExecutable(file string) bool {
-	return strings.HasPrefix(file, "cmd/") || strings.HasPrefix(file, "internal/tools/bench/") || strings.HasPrefix(file, "internal/tools/devcluster/") || strings.HasPrefix(file, "internal/tools/chaos/")
+	folders := []string{"cmd/", "internal/tools/bench/", "internal/tools/devcluster/", "internal/tools/chaos/", "internal/tools/stress/"}
+	return slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(file, folder) })
 }
 
 // findImports returns a check that finds imports of the given paths or of any package below them. The check ignores
