@@ -1,12 +1,13 @@
 # CI runs these same targets. They need Go, git, make and a module proxy. A target's help text lists any other needs.
 .DEFAULT_GOAL := help
-.PHONY: help build run image deb dist start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade test-upgrade-older caddy prometheus jaeger tofu nfpm cluster check test test-rules test-system test-ways-out test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint lint-format lint-vet lint-idioms lint-static lint-dead lint-modules rewrite proto reproducible vulnerabilities clean
+.PHONY: help build run image deb dist start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade test-upgrade-older caddy prometheus jaeger tofu nfpm cluster check test test-rules test-disks test-system test-ways-out test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants mutants-apply stress fuzz bench profile lint lint-format lint-vet lint-idioms lint-static lint-dead lint-modules rewrite proto reproducible vulnerabilities clean
 
 BINARY    := bin/estorajed
 ARCH      ?= amd64 arm64
 DEBS      ?= bin
 DIST      ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 ARGS      ?=
+QUICK     ?=
 SEED      ?=
 PROFILE   ?=
 BASE      ?=
@@ -36,8 +37,8 @@ IMAGE     ?= estorajed
 RELEASE   := $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' internal/cli/version.go)
 VERSION    = $(RELEASE)+$(shell git describe --always --dirty --abbrev=7 --exclude '*' 2>/dev/null || echo unknown)
 REVISION   = $(shell git rev-parse -q --verify HEAD 2>/dev/null || echo unknown)
-# The tests take their seeds from the turn, so the same commit gets the same seeds.
-export TURN := $(or $(TURN),$(shell git show -s --format=%ct HEAD 2>/dev/null))
+# The tests take their seeds from the turn, so all commits of one change get the same seeds. See .ci/turn.
+export TURN := $(or $(TURN),$(shell sed -n 's/^turn //p' .ci/turn.txt 2>/dev/null))
 TOOL      := go tool -modfile=.ci/tools.mod
 # What 'make cross' builds. These binaries only prove that the code compiles and works, so they are not optimised.
 PLATFORMS ?= linux/386 linux/arm darwin/arm64 darwin/amd64
@@ -50,8 +51,8 @@ TESTED     = $(SLOWEST) $(filter-out $(SLOWEST) $(if $(filter linux,$(shell go e
 EVERY      = $(subst $(shell go list -m),.,$(shell go list -e ./...))
 # The packages of 'make check': none that starts a node, and none that simulates whole clusters.
 CHECKED    = $(filter-out %/acceptance %/cluster %/node %/devcluster %/simulation %/virtual,$(TESTED))
-# The packages of 'make race'. The excluded packages build and run a daemon, and depend on its timing.
-RACED      = $(filter-out %/acceptance %/bench %/devcluster,$(TESTED))
+# The packages of 'make race'. The excluded ones only check files and scripts, or run a daemon and depend on its timing.
+RACED      = $(filter-out ./internal %/acceptance %/bench %/devcluster,$(TESTED))
 MUTATED    = $(call having,^func TestMutants)
 # $(call having,PATTERN) lists the packages with a test file that matches.
 having     = $(sort $(patsubst %/,%,$(dir $(shell grep -rl --include='*_test.go' '$1' ./cmd ./internal))))
@@ -59,13 +60,13 @@ having     = $(sort $(patsubst %/,%,$(dir $(shell grep -rl --include='*_test.go'
 # Binaries for releases and benchmarks are optimised with the profile in cmd/estorajed/default.pgo. Using a profile
 # recompiles every package, so the targets on the next line turn it off and share the same cached packages. The tests of
 # the image, the Debian package and the dashboards keep the profile, because they run the build that is shipped.
-check test test-system test-ways-out test-upgrade test-upgrade-older test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
+check test test-disks test-system test-ways-out test-upgrade test-upgrade-older test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants mutants-apply stress fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' Makefile
 
-build: ## bin/estorajed, static, stamped with version and revision
-	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '-X main.version=$(VERSION) -X main.revision=$(REVISION)' -o $(BINARY) ./cmd/estorajed
+build: ## bin/estorajed, static, stamped with version and revision; QUICK=1 reuses the packages compiled for the tests, and is not for shipping
+	$(if $(QUICK),go build -pgo=off,CGO_ENABLED=0 go build -trimpath) -buildvcs=false -ldflags '-X main.version=$(VERSION) -X main.revision=$(REVISION)' -o $(BINARY) ./cmd/estorajed
 
 run: build ## build and start one node, its data in ./data; ARGS='-port 8080' for flags
 	@test ! -d data/cluster || go run ./internal/tools/devcluster -former data/cluster -move-only
@@ -154,11 +155,9 @@ define go_test
 	go test -vet=off -timeout 30m $2 -run '^TestTimed' -p 1 $(filter $1,$(call having,^func TestTimed)) && exit $$status
 endef
 
-check: lint-format ## format, vet and the tests that start no daemon
+check: lint-format mutants-apply ## format, vet and the tests that start no daemon
 	@go vet $(TESTED)
 	$(call go_test,$(CHECKED))
-	@echo 'each mutant still applies to the code:'
-	@go test -vet=off -tags mutants -run '^TestMutants$$/^$$' $(MUTATED)
 
 test: caddy ## all tests that need neither root nor Debian packages, except the heaviest
 	@go vet $(TESTED)
@@ -177,8 +176,14 @@ test-rules: prometheus bin/promtool-debian ## each alert fires when it should, a
 	bin/promtool check rules --lint=all --lint-fatal dashboards/prometheus/rules.yml
 	bin/promtool test rules dashboards/prometheus/rules_test.yml
 
-test-system: caddy ## the heaviest tests, and those with power cuts and full disks; needs root and Debian packages (.ci/run installs them)
-	go test -tags system -count=1 -timeout 30m -run '^TestSystem' ./internal/testing/acceptance
+# A system test belongs to 'make test-disks' if its name has one of these words.
+DISKS := ^TestSystem.*(PowerCut|Full|FreeSpace|FailedSync)
+
+test-disks: caddy ## power cuts, full disks and failed syncs; needs root and Debian packages (.ci/run installs them)
+	go test -tags system -count=1 -timeout 30m -run '$(DISKS)' ./internal/testing/acceptance
+
+test-system: caddy ## the other tests that need root, and the heaviest; needs the same
+	go test -tags system -count=1 -timeout 30m -run '^TestSystem' -skip '$(DISKS)' ./internal/testing/acceptance
 
 test-ways-out: ## each mix of lost disks and damaged etcd files, mended by the commands that status prints; about an hour, PART=2/28 runs every 28th
 	go test -tags system -count=1 -timeout 0 -run '^TestWaysOut$$' -v ./internal/testing/acceptance $(if $(PART),-args -part=$(PART))
@@ -298,6 +303,13 @@ chaos: caddy ## five real nodes behind Caddy, with injected faults (needs root a
 
 mutants: ## deliberate bugs, each of which a simulation, or a script, must catch; PART=3/7 runs every seventh, starting with the third
 	go test -tags mutants $(MUTATED) -run '^TestMutants$$' -count=1 -timeout 40m -v $(if $(PART),-args -part=$(PART))
+
+mutants-apply: ## check that each mutant still applies to the code, and run none
+	go test -vet=off -tags mutants -run '^TestMutants$$/^$$' $(MUTATED)
+
+stress: caddy ## repeat the new and changed tests beside a process that takes the cores in bursts; ARGS='-seconds 600' repeats longer, ARGS='make test-disks' runs that command instead
+	@go build -o bin/stress ./internal/tools/stress
+	@base=$$(.ci/turn base) && exec bin/stress -base $$base $(ARGS)
 
 fuzz: ## every fuzz test for FUZZTIME=30s; PART=2/5 runs every fifth, starting with the second, FUZZ=internal/model/key those of a folder
 	@tests=$$(grep -ro --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' $(FUZZ) | sort | awk -F '/[^/]*:func ' -v part='$(or $(PART),1/1)' ' \

@@ -1,51 +1,71 @@
-# How .ci/run runs its steps and reports on them. The function 'steps' there says what they are.
+# How .ci/run runs its steps and reports on them. There, the function NAME_steps has the steps of a group.
 
 logs=bin/ci
 jobs=()      # the process IDs of the background jobs
+finished=''  # the groups that have run whole
 failed=false # this decides the exit code; no file does, because the disk may be full
 
-# run_steps [NAME...] runs the named steps, or all of them, and exits.
+# run_steps [NAME...] runs the named groups and steps, or those of this turn, and exits.
 run_steps() {
 	state=$(mktemp -d "${TMPDIR:-/tmp}/ci.XXXXXX") || exit # in files, because background jobs report there too
 	trap 'rm -rf "$state"' EXIT
 	touch "$state/failed" "$state/timings"
 	local name list
-	list=$(listing=true wanted='' steps)
-	if [ "$*" = -list ]; then
-		echo "$list"
-		exit
-	fi
-	for name; do
-		cut -d ' ' -f 1 <<<"$list" | grep -qxF -e "$name" && continue
-		printf 'there is no step "%s"; nothing was run. The steps are:\n%s\n' "$name" "$list" >&2
-		exit 2
+	groups="core $(.ci/turn groups)" || exit
+	list=$(listing=true wanted='' each_group) || exit
+	case $* in
+	-list) echo "$list" && exit ;;
+	all) wanted=$groups ;;
+	'') wanted="core $(.ci/turn picked)" && .ci/turn || exit ;;
+	*) wanted=$* ;;
+	esac
+	for name in $wanted; do
+		if has "$groups" "$name"; then
+			wanted+=' setup'
+		elif ! has "$(awk '{ printf "%s %s ", $1, $2 }' <<<"$list")" "$name"; then
+			printf 'there is no group or step "%s"; nothing was run. These exist:\n%s\n' "$name" "$list" >&2
+			exit 2
+		fi
 	done
 	mkdir -p $logs || exit
 	trap finish EXIT
-	listing=false wanted=$*
-	steps
-	await_background
+	listing=false
+	each_group
 	complete=true
 	exit
 }
 
-is_wanted() { [[ -z $wanted || " $wanted " == *" $1 "* ]]; }
+# has LIST WORD reports whether the list has the word.
+has() { [[ " $1 " == *" $2 "* ]]; }
+
+# each_group goes through all steps, with $group set to their group.
+each_group() {
+	group=setup
+	setup_steps || return
+	for group in $groups; do
+		declare -F "${group}_steps" >/dev/null || { echo "the group $group has no steps" >&2 && exit 2; }
+		"${group}_steps"
+		await_background
+		! has "$wanted" "$group" || finished+=" $group"
+	done
+}
 
 # step NAME COMMAND... runs the command, and records how long it took and whether it failed.
 step() {
-	local name=$1 began=$SECONDS line code
+	local name=$1 began=$SECONDS command code
 	shift
-	line=$(printf '%-18s %s' "$name" "$(quoted "$@")")
+	$listing || has "$wanted" "$group" || has "$wanted" "$name" || return 0
+	command=$(quoted "$@")
 	if $listing; then
-		echo "$line"
-	elif is_wanted "$name"; then
-		printf '\n== %s: %s\n' "$name" "$(quoted "$@")"
+		printf '%-10s %-18s %s\n' "$group" "$name" "$command"
+	else
+		printf '\n== %s: %s\n' "$name" "$command"
 		(set -e; "$@") 2>&1 | tee "$logs/$name.log" # not in a condition, where set -e has no effect
 		code=$?
-		printf '%5d s  %s\n' $((SECONDS - began)) "$name" >>"$state/timings"
+		printf '%5d s  %-10s %s\n' $((SECONDS - began)) "$group" "$name" >>"$state/timings"
 		if [ $code != 0 ]; then
 			failed=true
-			echo "$line" >>"$state/failed"
+			echo "$name $command" >>"$state/failed"
 			echo "== $name FAILED with exit code $code"
 		fi
 	fi
@@ -53,10 +73,10 @@ step() {
 
 # skip NAME REASON stands for a step that this machine cannot run. That is a failure if the step was asked for by name.
 skip() {
-	if [ -n "$wanted" ]; then
+	if $listing || has "$wanted" "$1"; then
 		step "$1" sh -c 'echo "$0"; exit 1' "$2"
-	else
-		printf '%-18s skipped: %s\n' "$1" "$2"
+	elif has "$wanted" "$group"; then
+		printf 'skipped  %-10s %s: %s\n' "$group" "$1" "$2" | tee -a "$state/timings"
 	fi
 }
 
@@ -91,18 +111,22 @@ await_background() {
 	jobs=()
 }
 
-# finish prints the timings and the failed steps, also after an interruption. It sets the exit code.
+# finish prints the timings, the groups left out and the failed steps, also after an interruption. It sets the exit code.
 finish() {
-	local i name command
+	local i name command left=''
 	for i in "${!jobs[@]}"; do
 		kill -- "-${jobs[i]}" 2>/dev/null
 	done
 	printf '\n== timings of turn %s\n' "$TURN"
 	cat "$state/timings"
 	printf '%5d s  total\n' $SECONDS
+	for name in $groups; do
+		has "$finished" "$name" || left+=" $name"
+	done
+	printf '\n== groups left out:%s\n' "${left:- none}"
 	while read -r name command; do
 		printf '\n== FAILED: %s\n   command: %s\n   again:   TURN=%s .ci/run %s\n   log:     %s\n' \
-			"$name" "$command" "$TURN" "$name" "$logs/$name.log"
+			"$name" "$command" "$TURN${PARTS:+ PARTS=$PARTS}" "$name" "$logs/$name.log"
 		{ grep -a -m 10 -e '^ *--- FAIL' -e '^FAIL.' "$logs/$name.log" || tail -n 5 "$logs/$name.log"; } | sed 's/^/   | /'
 	done <"$state/failed"
 	rm -rf "$state"

@@ -1,8 +1,8 @@
 // Package seeds gives randomized tests their seeds.
 //
-// A test runs a fixed number of consecutive seeds. The first follows from $TURN, which the Makefile sets to the time
-// of the commit. So the same commit gets the same seeds on any machine, and later commits get others. Flags of the test
-// binary replay one seed, or search through new ones.
+// A test runs a fixed number of consecutive seeds. The first follows from $TURN, which the Makefile reads from
+// .ci/turn.txt. So all commits of one change get the same seeds on any machine, and the next change gets others. Flags of
+// the test binary replay one seed, or search through new ones.
 package seeds
 
 import (
