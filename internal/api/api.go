@@ -167,9 +167,13 @@ type Limits struct {
 	Refusals     int           // maximum 429 responses being written at once; further ones wait
 }
 
+// Defaults of the Limits that close a connection without a request.
 const (
-	headerTimeout      = 5 * time.Second
-	idleTimeout        = 60 * time.Second
+	DefaultHeaderTimeout = 5 * time.Second
+	DefaultIdleTimeout   = 60 * time.Second
+)
+
+const (
 	stallTimeout       = 10 * time.Minute
 	stopTimeout        = 25 * time.Second
 	defaultHeaderBytes = 16 << 10
@@ -189,8 +193,8 @@ const (
 )
 
 func (l Limits) withDefaults() Limits {
-	l.HeaderTimeout = cmp.Or(l.HeaderTimeout, headerTimeout)
-	l.IdleTimeout = cmp.Or(l.IdleTimeout, idleTimeout)
+	l.HeaderTimeout = cmp.Or(l.HeaderTimeout, DefaultHeaderTimeout)
+	l.IdleTimeout = cmp.Or(l.IdleTimeout, DefaultIdleTimeout)
 	l.StallTimeout = cmp.Or(l.StallTimeout, stallTimeout)
 	l.StopTimeout = cmp.Or(l.StopTimeout, stopTimeout)
 	l.HeaderBytes = cmp.Or(l.HeaderBytes, defaultHeaderBytes)

@@ -43,8 +43,8 @@ func TestEndlessHeadersAreCutOff(t *testing.T) {
 		began := time.Now()
 		silent, slow := p.dial(), p.dial()
 		p.clients.Go(func() { writeSlowly(slow, "GET /k HTTP/1.1\r\nX: "+strings.Repeat("x", 1000), time.Second) })
-		expectClosedBetween(t, slow, began, headerTimeout, headerTimeout+2*time.Second)
-		expectClosedBetween(t, silent, began, idleTimeout, idleTimeout)
+		expectClosedBetween(t, slow, began, DefaultHeaderTimeout, DefaultHeaderTimeout+2*time.Second)
+		expectClosedBetween(t, silent, began, DefaultIdleTimeout, DefaultIdleTimeout)
 	})
 }
 
@@ -55,7 +55,7 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 		if r := readResponse(t, bufio.NewReader(c), "GET"); r.StatusCode != 404 {
 			t.Errorf("GET = %d", r.StatusCode)
 		}
-		expectClosedBetween(t, c, time.Now(), idleTimeout, idleTimeout)
+		expectClosedBetween(t, c, time.Now(), DefaultIdleTimeout, DefaultIdleTimeout)
 	})
 }
 

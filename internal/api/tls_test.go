@@ -167,10 +167,10 @@ func TestSilentHandshakeIsCutOff(t *testing.T) {
 	inBubble(t, withTLS(testConfig(&memKeys{}, nil)), func(t *testing.T, p *pipeListener) {
 		silent, halfway, began := p.dial(), p.dial(), time.Now()
 		p.clients.Go(func() { fmt.Fprint(halfway, "\x16\x03\x01") })
-		expectClosedBetween(t, silent, began, headerTimeout, headerTimeout)
-		expectClosedBetween(t, halfway, began, headerTimeout, headerTimeout)
+		expectClosedBetween(t, silent, began, DefaultHeaderTimeout, DefaultHeaderTimeout)
+		expectClosedBetween(t, halfway, began, DefaultHeaderTimeout, DefaultHeaderTimeout)
 		secured := p.dialTLS(t)
-		expectClosedBetween(t, secured, time.Now(), idleTimeout, idleTimeout)
+		expectClosedBetween(t, secured, time.Now(), DefaultIdleTimeout, DefaultIdleTimeout)
 	})
 }
 
