@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -23,9 +24,9 @@ const (
 	hugeClients   = 8         // number of concurrent clients
 	maxRSS        = 150 << 20 // RSS limit, in bytes; buffering all values would take 512 MiB
 
-	idleConns      = 500              // connections that send half a request, or nothing
-	idleTimeout    = 60 * time.Second // time for the daemon to close all idle connections
-	requestTimeout = 5 * time.Second  // timeout for a normal request while the idle connections are open
+	idleConns      = 500                      // connections that send half a request, or nothing
+	maxIdleConnRSS = 128 << 10                // RSS limit for each of them, in bytes
+	requestTimeout = api.DefaultHeaderTimeout // a normal request must not have to wait until the first of them are closed
 )
 
 func TestSystemMemoryDoesNotGrowWithValueSize(t *testing.T) {
@@ -116,8 +117,9 @@ func startConcurrently(n int, fn func(i int) error) (wait func() error) {
 
 func TestIdleConnectionsAreClosedAndUseLittleMemory(t *testing.T) {
 	t.Parallel()
+	const stallTimeout = 10 * time.Second
 	s := newTestNode(t, t.TempDir())
-	s.Flags = append(s.Flags, "-stall-timeout", "10s") // for bodies; the limit for headers is shorter
+	s.Flags = append(s.Flags, "-stall-timeout", stallTimeout.String()) // for bodies; the limit for headers is shorter
 	s.start()
 	c := harness.NewClient(s.Daemon, 1)
 	before, _, err := s.Memory()
@@ -125,15 +127,20 @@ func TestIdleConnectionsAreClosedAndUseLittleMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	partialRequests := []string{
-		"",
-		"GET /a HT",
-		"PUT /a HTTP/1.1\r\nHost: x\r\nX-Endless: ",
-		"PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nhalf a body",
+	// A connection with half a request must be closed long before an unused one.
+	kinds := []struct {
+		sent             string
+		earliest, latest time.Duration
+	}{
+		{"", api.DefaultIdleTimeout, 2 * api.DefaultIdleTimeout},
+		{"GET /a HT", api.DefaultHeaderTimeout, api.DefaultIdleTimeout / 2},
+		{"PUT /a HTTP/1.1\r\nHost: x\r\nX-Endless: ", api.DefaultHeaderTimeout, api.DefaultIdleTimeout / 2},
+		{"PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nhalf a body", stallTimeout, api.DefaultIdleTimeout / 2},
 	}
-	conns := make([]net.Conn, idleConns)
+	conns, opened := make([]net.Conn, idleConns), make([]time.Time, idleConns)
 	for i := range conns {
-		conns[i] = openIdleConn(t, s, partialRequests[i%len(partialRequests)])
+		opened[i] = time.Now()
+		conns[i] = openIdleConn(t, s, kinds[i%len(kinds)].sent)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
 	defer cancel()
@@ -147,14 +154,24 @@ func TestIdleConnectionsAreClosedAndUseLittleMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d idle connections: %d KiB each", idleConns, (after-before)/idleConns>>10)
-
-	deadline := time.Now().Add(idleTimeout)
-	for i, conn := range conns {
-		if err := awaitClosed(conn, deadline); err != nil {
-			t.Fatalf("connection %d, which sent %q: %v", i, partialRequests[i%len(partialRequests)], err)
-		}
+	each := (after - before) / idleConns
+	t.Logf("%d idle connections: %d KiB each", idleConns, each>>10)
+	if each > maxIdleConnRSS {
+		t.Errorf("an idle connection takes %d KiB, want at most %d", each>>10, maxIdleConnRSS>>10)
 	}
+
+	concurrently(t, len(kinds), func(k int) error {
+		kind := kinds[k]
+		for i := k; i < idleConns; i += len(kinds) {
+			if err := awaitClosed(conns[i], opened[i].Add(kind.latest)); err != nil {
+				return fmt.Errorf("connection %d, which sent %q: %w", i, kind.sent, err)
+			}
+			if took := time.Since(opened[i]); took < kind.earliest {
+				return fmt.Errorf("connection %d, which sent %q, was closed after %v, want at least %v", i, kind.sent, took, kind.earliest)
+			}
+		}
+		return nil
+	})
 }
 
 // openIdleConn opens a connection and sends only the beginning of a request.
