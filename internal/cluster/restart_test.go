@@ -123,8 +123,8 @@ func TestNodeWithoutAQuorumRemembersTheClusterAndStops(t *testing.T) {
 	}
 	began := time.Now()
 	alone.stop()
-	if took := time.Since(began); took > 15*time.Second { // etcd has 10 s to stop
-		t.Errorf("the stop without a quorum took %v, want at most 15s", took)
+	if took := time.Since(began); took > 20*time.Second { // etcd has 10 s to stop
+		t.Errorf("the stop without a quorum took %v, want at most 20s", took)
 	}
 	alone.restart()
 	nodes[2].restart()

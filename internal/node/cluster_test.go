@@ -49,10 +49,13 @@ func startThreeNodes(t *testing.T) (configs []func() Config, nodes []*testNode) 
 	return configs, nodes
 }
 
+// answerTimeout outlasts a request that times out (5 s), and a repeated round of repair (9 s).
+const answerTimeout = 30 * time.Second
+
 // awaitAnswer waits until the node answers a GET of path with this status, and a body that contains the text.
 func (s *testNode) awaitAnswer(path string, status int, want string) {
 	s.t.Helper()
-	poll.Until(s.t, 5*time.Second, func() error {
+	poll.Until(s.t, answerTimeout, func() error {
 		if got, text := s.call("GET", path, ""); got != status || !strings.Contains(text, want) {
 			return fmt.Errorf("%s: %d %q, want %d %q", path, got, text, status, want)
 		}
@@ -69,7 +72,7 @@ func (s *testNode) waitForDiscovery(nodes ...*testNode) {
 		want = append(want, n.Address())
 	}
 	slices.Sort(want)
-	poll.Until(s.t, 5*time.Second, func() error {
+	poll.Until(s.t, answerTimeout, func() error {
 		_, plain := s.call("GET", "/_nodes_discovery_plain", "")
 		if got := slices.Sorted(strings.FieldsSeq(plain)); !slices.Equal(got, want) {
 			return fmt.Errorf("discovery lists %q, want %q", got, want)

@@ -132,15 +132,16 @@ func TestStreamEndsWithItsTokenAndSudoOutlastsARestart(t *testing.T) {
 	t.Parallel()
 	c, _ := startWithPolicy(t, 1)
 	n := c.node(0)
-	api := n.api(n.sudo("token", "job", "-read=", "-ttl=4s"))
+	const ttl = 6 * time.Second // enough to open the stream; twice that is still before its first keep-alive
+	api := n.api(n.sudo("token", "job", "-read=", "-ttl="+ttl.String()))
 	stream, err := api.Call(t.Context(), client.Request{Path: "/_watch"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stream.Body.Close()
 	began := time.Now()
-	if text, _ := io.ReadAll(stream.Body); time.Since(began) > 10*time.Second || !strings.Contains(string(text), "synced") {
-		t.Errorf("a stream whose token had 4 s has ended after %v: %s", time.Since(began), text)
+	if text, _ := io.ReadAll(stream.Body); time.Since(began) > 2*ttl || !strings.Contains(string(text), "synced") {
+		t.Errorf("a stream whose token had %v has ended after %v: %s", ttl, time.Since(began), text)
 	}
 
 	folder := t.TempDir()

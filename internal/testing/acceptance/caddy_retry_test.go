@@ -111,18 +111,21 @@ func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 
 func TestBalancerWithoutNodesAnswers503(t *testing.T) {
 	t.Parallel()
-	c := harness.NewClient(rig.StartBalancer(t, []string{rig.FreeAddress(t), rig.FreeAddress(t)}), 1)
-	for _, method := range []string{http.MethodGet, http.MethodDelete} {
+	const tryDuration = 10 * time.Second // the longest lb_try_duration in the Caddyfile
+	c := harness.NewClient(rig.StartBalancer(t, []string{rig.FreeAddress(t), rig.FreeAddress(t)}), 2)
+	concurrently(t, 2, func(i int) error {
+		method := []string{http.MethodGet, http.MethodDelete}[i]
 		began := time.Now()
 		got, err := c.Do(t.Context(), method, "key", nil)
-		if err != nil || got.Status != http.StatusServiceUnavailable || got.Header.Get("Retry-After") == "" || !got.NothingChanged() || time.Since(began) > 15*time.Second {
-			t.Errorf("%s: %v %v after %v; want a prompt 503 with Retry-After and a body saying that nothing was done", method, got, err, time.Since(began))
+		if err != nil || got.Status != http.StatusServiceUnavailable || got.Header.Get("Retry-After") == "" || !got.NothingChanged() || time.Since(began) > 2*tryDuration {
+			return fmt.Errorf("%s: %v %v after %v; want a prompt 503 with Retry-After and a body saying that nothing was done", method, got, err, time.Since(began))
 		}
 		var problem struct{ Error string }
 		if err := json.Unmarshal(got.Body, &problem); err != nil || problem.Error == "" {
-			t.Errorf("%s: the body is %q, want JSON with an error: %v", method, got.Body, err)
+			return fmt.Errorf("%s: the body is %q, want JSON with an error: %v", method, got.Body, err)
 		}
-	}
+		return nil
+	})
 	requireStatus(t, http.StatusOK)(c.Get(t.Context(), "_health"))
 }
 

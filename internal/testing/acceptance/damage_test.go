@@ -96,7 +96,7 @@ func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 	for _, key := range keys {
 		requireStatus(t, http.StatusCreated)(client.Put(t.Context(), key, "what was there"))
 	}
-	poll.Until(t, damageRepairTimeout, c.checkDigestsEqual)
+	poll.Until(t, repairTimeout, c.checkDigestsEqual)
 	for i := range 2 {
 		c.node(i).stop()
 		for _, key := range keys {
@@ -137,5 +137,5 @@ func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 	if n := c.sumMetric("estorajed_register_overwrites_total"); n != 2 {
 		t.Errorf("the metric counts %.0f writes that replaced unreadable keys, want 2", n)
 	}
-	poll.Until(t, damageRepairTimeout, c.checkDigestsEqual)
+	poll.Until(t, repairTimeout, c.checkDigestsEqual)
 }

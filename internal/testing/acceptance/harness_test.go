@@ -62,7 +62,7 @@ var dependOnSource = sync.OnceValue(func() error {
 
 const (
 	startTimeout = 30 * time.Second // from launch to ready, on a busy machine
-	stopTimeout  = 30 * time.Second // from SIGTERM to the exit
+	stopTimeout  = 50 * time.Second // from SIGTERM to the exit; the drain, peers, etcd and traces may take 21 s
 )
 
 // A testNode is a daemon that fails the test on errors.

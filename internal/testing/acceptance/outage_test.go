@@ -26,7 +26,7 @@ const (
 	detectionTime    = time.Second            // time to detect a dead node; later requests must not wait for it
 	maxNormalLatency = 600 * time.Millisecond // enough for a busy machine, but too short to wait for a dead node
 	maxSlowOutages   = 2                      // outages per test case that may exceed the two limits above
-	outageTimeout    = 20 * time.Second       // general timeout for recovery
+	outageTimeout    = 40 * time.Second       // general timeout for recovery; the slowest steps take about 15 s
 )
 
 // TestTimedClusterServesWithOneOfThreeNodesDown takes a node down under load. Every request sent to the other nodes

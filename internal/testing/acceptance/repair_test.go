@@ -30,10 +30,11 @@ var (
 
 const (
 	repairConns           = 32
-	missedValueSize       = 1 << 10         // bytes of each value that the node misses
-	repairTimeout         = 2 * time.Minute // time allowed for the copies to become equal again
-	compareTimeout        = 2 * time.Minute // time allowed for all nodes to compare their copies and find them equal
-	maxRepairTrafficRatio = 2               // limit on repair traffic, as a multiple of the bytes that the node missed
+	missedValueSize       = 1 << 10              // bytes of each value that the node misses
+	maxRoundInterval      = 90 * time.Second     // between two comparisons of copies, with the most jitter
+	repairTimeout         = 2 * maxRoundInterval // time allowed for the copies to become equal again
+	compareTimeout        = 2 * maxRoundInterval // time allowed for all nodes to compare their copies and find them equal
+	maxRepairTrafficRatio = 2                    // limit on repair traffic, as a multiple of the bytes that the node missed
 )
 
 // repairStatus holds the repair section of /_cluster_status.
@@ -274,5 +275,5 @@ func TestDamagedCopyIsRepairedFromTheOthers(t *testing.T) {
 		}
 		return nil
 	})
-	poll.Until(t, damageRepairTimeout, c.checkDigestsEqual)
+	poll.Until(t, repairTimeout, c.checkDigestsEqual)
 }

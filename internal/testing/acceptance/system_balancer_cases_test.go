@@ -261,7 +261,7 @@ func cutOffNodeIsLeftOut(t *testing.T, start startBalancer) {
 	nodes := []*fakeNode{newFakeNode(t, echoRequest), newFakeNode(t, echoRequest), newFakeNode(t, echoRequest)}
 	b := start(nodes[0].address, nodes[1].address, nodes[2].address)
 	nodes[0].cutOff.Store(true)
-	poll.Until(t, 5*time.Second, func() error { return askAll(t.Context(), b, requests...) })
+	poll.Until(t, probeTimeout, func() error { return askAll(t.Context(), b, requests...) })
 
 	nodes[1].cutOff.Store(true)
 	nodes[2].cutOff.Store(true)

@@ -237,12 +237,13 @@ func TestSystemBalancersShowThatAListWasCutOff(t *testing.T) {
 }
 
 func TestSystemBalancersServeARealNode(t *testing.T) {
+	const longestPoll = time.Minute
 	withOtherBalancers(t, func(t *testing.T, start func(...string) *otherBalancer) {
 		node := newTestNode(t, t.TempDir())
 		node.start()
 		b := start(node.Address(), node.Address(), node.Address())
 		c := harness.NewClient(b, 2)
-		stream, err := (&http.Client{Timeout: 2 * time.Minute}).Get("http://" + b.address + "/_watch?prefix=late")
+		stream, err := (&http.Client{Timeout: 4 * longestPoll}).Get("http://" + b.address + "/_watch?prefix=late")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -272,10 +273,10 @@ func TestSystemBalancersServeARealNode(t *testing.T) {
 			if i == 0 {
 				fmt.Fprint(upload, "begun")
 				defer upload.Close()
-				r, _ = http.NewRequest(http.MethodGet, "http://"+b.address+"/never?wait=60s", nil)
+				r, _ = http.NewRequest(http.MethodGet, "http://"+b.address+"/never?wait="+longestPoll.String(), nil)
 				want = http.StatusNotFound
 			}
-			resp, err := (&http.Client{Timeout: 70 * time.Second}).Do(r)
+			resp, err := (&http.Client{Timeout: 2 * longestPoll}).Do(r)
 			if err != nil {
 				return err
 			}

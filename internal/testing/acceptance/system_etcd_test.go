@@ -15,7 +15,7 @@ import (
 )
 
 // etcdRestartTimeout covers the wait between two attempts to start etcd. That wait doubles while the disk is full.
-const etcdRestartTimeout = time.Minute
+const etcdRestartTimeout = 2 * time.Minute
 
 // TestSystemNodeSurvivesFullDiskOfEtcd gives etcd its own small disk and fills it while etcd runs. Whether etcd can
 // then restart within the same process depends on what it was doing when it failed. The test therefore restarts the

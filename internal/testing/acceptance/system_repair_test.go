@@ -50,13 +50,15 @@ func TestSystemDeletedKeysArePurged(t *testing.T) {
 	}
 }
 
+const scrubPeriod = time.Minute
+
 // missingFileTimeout is the time allowed for a scrub to notice a missing file, and for the repair of the file's leaf
-// (its part of the partition's digest).
-const missingFileTimeout = 3 * time.Minute
+// (its part of the partition's digest). The scrub alone may take two periods.
+const missingFileTimeout = 5 * scrubPeriod
 
 func TestSystemVanishedFileIsRestored(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3, "-scrub-period=1m")
+	c := startTestCluster(t, 3, "-scrub-period="+scrubPeriod.String())
 	c.writeConcurrently(purgedKeys, func(client harness.Client, i int) (harness.Response, error) {
 		return client.Put(t.Context(), fmt.Sprint("key-", i), "value")
 	})
@@ -83,5 +85,5 @@ func TestSystemVanishedFileIsRestored(t *testing.T) {
 		_, err := os.Stat(files[0])
 		return err
 	})
-	poll.Until(t, damageRepairTimeout, c.checkDigestsEqual)
+	poll.Until(t, repairTimeout, c.checkDigestsEqual)
 }

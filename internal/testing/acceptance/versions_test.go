@@ -59,7 +59,7 @@ func (m team) moment() string {
 	var at time.Time
 	for range 2 {
 		at = time.Now()
-		poll.Until(m.t, time.Second, func() error {
+		poll.Until(m.t, outageTimeout, func() error {
 			if time.Since(at) < 5*time.Millisecond {
 				return fmt.Errorf("it is still %v", at)
 			}
@@ -246,7 +246,7 @@ func TestImportLeavesLocksOutAndSaysWhatItReplaces(t *testing.T) {
 	n := newTestNode(t, t.TempDir(), "-expire=cache/=1h,renew")
 	n.start()
 	m := teamAt(t, n, "")
-	for _, target := range []string{"/shop", "/shop-staging", "/cache/entry", "/cache/lease?ttl=30m", "/soon?ttl=3s"} {
+	for _, target := range []string{"/shop", "/shop-staging", "/cache/entry", "/cache/lease?ttl=30m", "/soon?ttl=6s"} {
 		m.send(http.StatusCreated, "PUT", target, "night")
 	}
 	m.send(http.StatusOK, "LOCK", "/shop.lock", `{"ID":"run"}`)

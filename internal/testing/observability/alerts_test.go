@@ -24,7 +24,8 @@ import (
 const (
 	// The test shortens the durations in the alert rules. The longest 'for' clause of the alerts tested here is
 	// 2 hours, which becomes 2 minutes.
-	fireTimeout    = 3 * time.Minute
+	longestFor     = 2 * time.Hour / speedup
+	fireTimeout    = 2 * longestFor
 	resolveTimeout = 3 * time.Minute
 	// healthyPeriod is how long the healthy cluster is watched for false alerts. It is longer than every shortened
 	// 'for' clause, except those that were originally an hour or more.

@@ -20,7 +20,7 @@ import (
 
 // dataTimeout is how long it may take until an expression has data. The queries run after all faults have ended, so
 // most expressions have data at once.
-const dataTimeout = 10 * time.Second
+const dataTimeout = 3 * minWindow
 
 // queryRange returns the values of an expression since the rig started.
 func (r *observedRig) queryRange(ctx context.Context, expr string) ([]*model.SampleStream, error) {

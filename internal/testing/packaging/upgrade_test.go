@@ -65,16 +65,20 @@ func (c cluster) testUpgradeWithoutMajority() {
 
 	var out string
 	var err error
+	var took time.Duration
 	began, command := time.Now(), upgraded.prepareInstall(newVersion)
-	upgraded.background.Go(func() { out, err = upgraded.tryRun(command...) })
-	poll.Until(hanging.t, timeout, func() error {
+	upgraded.background.Go(func() {
+		out, err = upgraded.tryRun(command...)
+		took = time.Since(began)
+	})
+	poll.Until(hanging.t, 2*timeout, func() error { // WatchdogSec, TimeoutAbortSec and RestartSec add up to 45 s
 		if got := hanging.property("NRestarts"); got == restarts {
 			return errors.New("the watchdog has not restarted the hanging node")
 		}
 		return nil
 	})
 	upgraded.background.Wait()
-	if took := time.Since(began); err != nil || took > 90*time.Second || !regexp.MustCompile(`not ready yet: .*node_[23]`).MatchString(out) {
+	if err != nil || took > 90*time.Second || !regexp.MustCompile(`not ready yet: .*node_[23]`).MatchString(out) {
 		c.t.Errorf("apt returned after %v with error %v; want it to succeed within 90s and name the missing nodes\n%s", took, err, out)
 	}
 	mustRun(c.t, "ip", "link", "set", hanging.interfaceName(), "up")

@@ -18,8 +18,8 @@ import (
 // effect. A missing effect counts as a failure of this tool, not of the product.
 
 const (
-	effectTimeout  = 5 * time.Second // how long to wait for a fault's effect
-	clockTolerance = time.Minute     // how far a node's clock may be from the expected time
+	effectTimeout  = 30 * time.Second // how long to wait for a fault's effect; lost packets take several probes
+	clockTolerance = time.Minute      // how far a node's clock may be from the expected time
 )
 
 // checkEffect returns an error if a fault of the step has no visible effect.
