@@ -52,7 +52,7 @@ func forEachReleaseWithoutLists(t *testing.T, fn func(t *testing.T, released str
 	})
 }
 
-func hasFlag(t *testing.T, binary, flag string) bool {
+func hasFlag(t testing.TB, binary, flag string) bool {
 	help, _ := exec.CommandContext(t.Context(), binary, "-help").CombinedOutput()
 	return strings.Contains(string(help), flag)
 }
@@ -61,7 +61,7 @@ func hasFlag(t *testing.T, binary, flag string) bool {
 func hasPolicy(t *testing.T, binary string) bool { return hasFlag(t, binary, "policy [ACTION]") }
 
 // hasSecret reports whether a binary is of release 0.6 or later.
-func hasSecret(t *testing.T, binary string) bool { return hasFlag(t, binary, "-secret") }
+func hasSecret(t testing.TB, binary string) bool { return hasFlag(t, binary, "-secret") }
 
 // TestUpgradeNodeByNode upgrades three nodes from a released version to the current build, under load through the
 // balancer. One node is then downgraded and upgraded again. No request may fail, and no key may be lost.
