@@ -223,14 +223,14 @@ bin/released/%:
 
 # The rolling upgrades take longest, and tolerate no failed request. So they do not share the machine with the other tests.
 ROLLING      := ^TestUpgrade(NodeByNode|ThreeNodesBecomeSixAndThree)$$
-ROLLING_FROM  = $(shell printf '%s\n' $(OLDER) | awk -v part='$(or $(PART),1/1)' 'BEGIN { split(part, p, "/") } NR % p[2] == p[1] % p[2]')
+ROLLING_FROM  = $(shell printf '%s\n' $(RELEASED) | awk -v part='$(or $(PART),1/1)' 'BEGIN { split(part, p, "/") } NR % p[2] == p[1] % p[2]')
 upgrade       = RELEASED='$(addprefix $(CURDIR)/bin/released/,$1)' go test -tags system -count=1 -timeout 30m -v ./internal/testing/acceptance
 
 test-upgrade: caddy bin/released/$(LAST) ## the last release and the current code in one cluster, replaced node by node under load, and mixed from the start
 	$(call upgrade,$(LAST)) -run '^TestUpgrade' -skip '$(ROLLING)'; status=$$?; \
-	$(call upgrade,$(LAST)) -run '$(ROLLING)' -parallel 1 && exit $$status
+	$(call upgrade,$(LAST)) -run '^TestUpgradeNodeByNode$$' && exit $$status
 
-test-upgrade-older: caddy released ## the same for all earlier releases; PART=1/2 replaces only every second one node by node
+test-upgrade-older: caddy released ## the same for the earlier releases, and a cluster of each release that grows and shrinks; PART=1/2 replaces only every second release node by node
 	$(call upgrade,$(OLDER)) -run '^Test(Old)?Upgrade' -skip '$(ROLLING)'; status=$$?; \
 	$(call upgrade,$(ROLLING_FROM)) -run '$(ROLLING)' -parallel 1 && exit $$status
 

@@ -31,6 +31,7 @@ run_steps() {
 	trap finish EXIT
 	listing=false
 	each_group
+	await_background
 	complete=true
 	exit
 }
@@ -45,7 +46,6 @@ each_group() {
 	for group in $groups; do
 		declare -F "${group}_steps" >/dev/null || { echo "the group $group has no steps" >&2 && exit 2; }
 		"${group}_steps"
-		await_background
 		! has "$wanted" "$group" || finished+=" $group"
 	done
 }

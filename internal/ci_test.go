@@ -101,13 +101,13 @@ func TestCIReportsEveryFailedStep(t *testing.T) {
 }
 
 func TestCIRunsTheCoreAndNamesTheGroupsLeftOut(t *testing.T) {
-	const core = "build caddy lint test mutants-apply simulate race test-disks test-upgrade "
+	const core = "build caddy lint test test-upgrade mutants-apply simulate race test-disks "
 	c := newCheckout(t)
 	c.must("change packaging/nginx.conf")
 	for _, tc := range []struct{ command, targets, leftOut string }{
 		{".ci/run", core + "test-system test-ways-out ", "faults formats package observe platforms clients"},
 		{".ci/run system race", "build caddy race test-system test-ways-out ", "core faults formats package observe platforms clients"},
-		{"BROKEN=build .ci/run all", "build ", "core faults formats system package observe platforms clients"},
+		{"BROKEN=build .ci/run all", "build ", "core faults system formats package observe platforms clients"},
 	} {
 		out, calls, _ := c.run(tc.command)
 		targets := regexp.MustCompile(`(?:-k )?(\S+).*\n`).ReplaceAllString(calls, "$1 ")

@@ -15,10 +15,10 @@ func TestTurnPicksTheGroupsOfTheChange(t *testing.T) {
 	for _, tc := range []struct{ name, script, want string }{
 		{"a narrow change gets its group", "change dashboards/prometheus/rules.yml;", "observe"},
 		{"every commit of the change counts", "change packaging/deb/prerm; change README.md;", "package"},
-		{"a wide change gets those that guard data", wideChange, "faults formats system"},
+		{"a wide change gets those that guard data", wideChange, "faults system formats"},
 		{"a group that had no room runs next", wideChange + nextTurn + "change packaging/deb/prerm;", "package clients"},
-		{"it waits while there is no room", wideChange + nextTurn + wideChange, "faults formats system"},
-		{"without a concern, the longest wait wins", nextTurn + "change README.md internal/api/a_test.go;", "formats"},
+		{"it waits while there is no room", wideChange + nextTurn + wideChange, "faults system formats"},
+		{"without a concern, the longest wait wins", nextTurn + "change README.md internal/api/a_test.go;", "system"},
 		{"a file that moves away counts", "change cmd/a.go;" + nextTurn + "git mv cmd/a.go a.go; change;", "package"},
 	} {
 		if got := newCheckout(t).must(tc.script + ".ci/turn picked"); got != tc.want {
@@ -32,7 +32,7 @@ func TestTurnsReachEveryGroupDespiteWideChanges(t *testing.T) {
 	waiting := strings.Fields(c.must(".ci/turn groups"))
 	for range 10 {
 		picked := strings.Fields(c.must(wideChange + ".ci/turn picked;" + nextTurn))
-		if len(picked) != 3 || picked[0] != "faults" || picked[1] != "formats" {
+		if len(picked) != 3 || picked[0] != "faults" || picked[1] != "system" {
 			t.Errorf("a wide change runs %q", picked)
 		}
 		waiting = slices.DeleteFunc(waiting, func(group string) bool { return slices.Contains(picked, group) })
