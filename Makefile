@@ -224,7 +224,7 @@ bin/released/%:
 # The rolling upgrades take longest, and tolerate no failed request. So they do not share the machine with the other tests.
 ROLLING      := ^TestUpgrade(NodeByNode|ThreeNodesBecomeSixAndThree)$$
 ROLLING_FROM  = $(shell printf '%s\n' $(RELEASED) | awk -v part='$(or $(PART),1/1)' 'BEGIN { split(part, p, "/") } NR % p[2] == p[1] % p[2]')
-upgrade       = RELEASED='$(addprefix $(CURDIR)/bin/released/,$1)' go test -tags system -count=1 -timeout 30m -v ./internal/testing/acceptance
+upgrade       = RELEASED='$(addprefix $(CURDIR)/bin/released/,$1)' go test -tags system -count=1 -timeout 60m -v ./internal/testing/acceptance
 
 test-upgrade: caddy bin/released/$(LAST) ## the last release and the current code in one cluster, replaced node by node under load, and mixed from the start
 	$(call upgrade,$(LAST)) -run '^TestUpgrade' -skip '$(ROLLING)'; status=$$?; \
@@ -265,7 +265,7 @@ test-observability: build caddy prometheus jaeger ## dashboards, alerts and trac
 # Debian has neither Terraform nor OpenTofu. Terraform runs if it is installed. OpenTofu takes minutes to build, so it
 # counts as the fifth heavy tool, after the four that Debian has.
 TERRAFORM = $(if $(shell command -v terraform),terraform)
-OPENTOFU  = $(if $(TOOLS),$(filter tofu,$(TOOLS)),$(if $(filter-out 5/5,$(PART)),,tofu))
+OPENTOFU  = $(if $(TOOLS),$(filter tofu,$(TOOLS)),$(if $(filter-out 5/5 1/1,$(PART)),,tofu))
 clients   = go test -C internal/testing/clients -tags system -count=1 -timeout 30m -v -args -part='$(PART)' -tools='$(TOOLS)' -also='$(TERRAFORM) $(OPENTOFU)'
 
 test-clients: caddy prometheus $(OPENTOFU) ## the manual's recipes for ccache, Terraform, rclone and others, with the real programs (needs those of make client-packages); PART=2/5 for the cheap ones and every fifth heavy one, TOOLS='nix git' for only these

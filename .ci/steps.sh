@@ -15,7 +15,7 @@ run_steps() {
 	list=$(listing=true wanted='' each_group) || exit
 	case $* in
 	-list) echo "$list" && exit ;;
-	all) wanted=$groups ;;
+	all) wanted=$groups PARTS=all ;;
 	'') wanted="core $(.ci/turn picked)" && .ci/turn || exit ;;
 	*) wanted=$* ;;
 	esac

@@ -36,6 +36,7 @@ func newCheckout(t *testing.T) checkout {
 		os.CopyFS(c.dir+"/.ci", os.DirFS(root+".ci")),
 		os.WriteFile(c.dir+"/.ci/run", []byte(run), 0o700),
 		os.WriteFile(top+"/make", []byte(fakeMake), 0o700),
+		os.WriteFile(top+"/chrt", []byte("#!/bin/sh\nshift 2; exec \"$@\"\n"), 0o700),
 		os.WriteFile(top+"/apt-get", []byte("#!/bin/sh\n[ $1 = install ]\n"), 0o700), // a real step "packages" would end at its update
 	); err != nil {
 		t.Fatal(err)
@@ -124,11 +125,12 @@ const noChecks = `help run tofu image deb dist start stop clear cluster-status a
 func TestCIHasEveryStepInAGroup(t *testing.T) {
 	c := newCheckout(t)
 	c.must("mkdir -p ../shared/vulndb ../shared/released; cp ../make ../shared/released/check")
-	out, calls, code := c.run("PARTS=all .ci/run all")
-	if code != 0 || !strings.Contains(out, "== groups left out: none\n") || regexp.MustCompile(`PART=\d`).MatchString(calls) {
+	isOnePart := func(word string) bool { return strings.HasPrefix(word, "PART=") && word != "PART=1/1" }
+	out, calls, code := c.run(".ci/run all")
+	if code != 0 || !strings.Contains(out, "== groups left out: none\n") || slices.ContainsFunc(strings.Fields(calls), isOnePart) {
 		t.Fatalf("exit code %d:\n%s", code, out)
 	}
-	for _, step := range regexp.MustCompile(`(?m)^[^#'\n]*\bstep (\S+)`).FindAllStringSubmatch(readPage(t, root+".ci/run"), -1) {
+	for _, step := range regexp.MustCompile(`(?m)^[^#'\n]*\b(?:step|released_data) (\w\S*)`).FindAllStringSubmatch(readPage(t, root+".ci/run"), -1) {
 		if n := strings.Count(out, "== "+step[1]+": "); n != 1 {
 			t.Errorf("'.ci/run all' runs the step %s %d times; it must be in one group, and that group in .ci/groups.txt", step[1], n)
 		}

@@ -18,6 +18,8 @@ func TestTurnPicksTheGroupsOfTheChange(t *testing.T) {
 		{"a wide change gets those that guard data", wideChange, "faults system formats"},
 		{"a group that had no room runs next", wideChange + nextTurn + "change packaging/deb/prerm;", "package clients"},
 		{"it waits while there is no room", wideChange + nextTurn + wideChange, "faults system formats"},
+		{"no group that guards data yields its place", "echo observe 0 9 1 >>.ci/turn.txt;" + wideChange, "faults system formats"},
+		{"a new file counts before it is added", "mkdir cmd; touch cmd/a.go;", "package"},
 		{"without a concern, the longest wait wins", nextTurn + "change README.md internal/api/a_test.go;", "system"},
 		{"a file that moves away counts", "change cmd/a.go;" + nextTurn + "git mv cmd/a.go a.go; change;", "package"},
 	} {
@@ -31,7 +33,7 @@ func TestTurnsReachEveryGroupDespiteWideChanges(t *testing.T) {
 	c := newCheckout(t)
 	waiting := strings.Fields(c.must(".ci/turn groups"))
 	for range 10 {
-		picked := strings.Fields(c.must(wideChange + ".ci/turn picked;" + nextTurn))
+		picked := strings.Fields(c.must("change internal/cluster/peer/a.go cmd/a.go; .ci/turn picked;" + nextTurn))
 		if len(picked) != 3 || picked[0] != "faults" || picked[1] != "system" {
 			t.Errorf("a wide change runs %q", picked)
 		}
@@ -65,6 +67,7 @@ func TestTurnIsBegunOnceForEachChange(t *testing.T) {
 	}{
 		{"a forgotten turn stops the run", clone + "change cmd/a.go; .ci/run", "run '.ci/turn next'", 2},
 		{"also without an origin", clone + "git remote remove origin; change cmd/a.go; .ci/run", "run '.ci/turn next'", 2},
+		{"a resumed change keeps its turn", clone + "change cmd/a.go; .ci/turn resume; .ci/turn", "turn 7,", 0},
 		{"a late turn covers the commits so far", clone + "change cmd/a.go; .ci/turn next", "it concerns: package", 0},
 		{"a second call skips no turn", nextTurn + nextTurn, "turn 8 has begun", 2},
 		{"an unknown base is refused", ".ci/turn next absent", "absent is no commit", 2},

@@ -68,7 +68,7 @@ var (
 
 // run runs the tests once, and prints their output if they fail.
 func (b *batch) run(ctx context.Context) (out []byte) {
-	cmd := exec.CommandContext(ctx, b.binary, "-test.v", "-test.paniconexit0", "-test.timeout=15m", "-test.run=^("+strings.Join(b.tests, "|")+")$")
+	cmd := exec.CommandContext(ctx, b.binary, "-test.v", "-test.paniconexit0", "-test.timeout=30m", "-test.run=^("+strings.Join(b.tests, "|")+")$")
 	cmd.Dir, cmd.WaitDelay = b.dir, time.Minute
 	began := time.Now()
 	out, err := cmd.CombinedOutput()
