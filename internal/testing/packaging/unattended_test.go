@@ -249,7 +249,7 @@ func (u *unattended) testChangeOfCA() {
 	}
 	for _, block := range blocks[2 : len(blocks)-1] {
 		if strings.Contains(block, "estorajed-follow") { // the manual says what a reload of Caddy may cost
-			u.h9.shell(block)
+			u.changeCAOfBalancer(block)
 			continue
 		}
 		u.underLoad(func() {
@@ -270,6 +270,21 @@ func (u *unattended) testChangeOfCA() {
 	u.machines[0].shell(blocks[len(blocks)-1])
 	mustRun(u.t, "cp", u.machines[0].rootDir+"/root/new.secret", u.dir+"/cluster.secret")
 	u.awaitHealthy()
+}
+
+// changeCAOfBalancer runs the commands while a run of the timer is under way, and has passed Caddy with the old CA file.
+// When they return, Caddy must have loaded the new one.
+func (u *unattended) changeCAOfBalancer(commands string) {
+	const stamps = "/var/lib/estorajed-follow/"
+	before := u.h9.read(stamps + "caddy")
+	poll.Until(u.t, timeout, func() error { // without its stamp, Prometheus is reloaded after a pause
+		_, err := u.h9.tryRun("sh", "-c", "rm -f "+stamps+"prometheus; systemctl status estorajed-follow | grep -q 'sleep 5'")
+		return err
+	})
+	u.h9.shell(commands)
+	if u.h9.read(stamps+"caddy") == before {
+		u.t.Errorf("Caddy has not loaded the new CA file after:\n%s", commands)
+	}
 }
 
 func (u *unattended) testRecovery() {
