@@ -212,9 +212,12 @@ func (u *unattended) testReplacements() {
 	})
 	u.awaitTargets("h4", "h5", "h6")
 	for _, file := range []string{"/etc/caddy/Caddyfile", "/etc/prometheus/prometheus.yml"} {
-		if text := u.h9.read(file); !strings.Contains(text, "# my own line") || !strings.Contains(text, "h6=") || strings.Contains(text, "10.1.0.1:") {
-			u.t.Errorf("%s has lost an edit, or is out of date:\n%s", file, text)
-		}
+		poll.Until(u.t, timeout, func() error { // Prometheus may discover a node before the timer's next run
+			if text := u.h9.read(file); !strings.Contains(text, "# my own line") || !strings.Contains(text, "h6=") || strings.Contains(text, "10.1.0.1:") {
+				return fmt.Errorf("%s has lost an edit, or is out of date:\n%s", file, text)
+			}
+			return nil
+		})
 	}
 }
 
