@@ -85,11 +85,15 @@ func (c Config) judge(replies []reply) (join uint64, formation string, waiting [
 			formation = r.intro.Directory
 		}
 	}
+	firstIsDown := slices.ContainsFunc(replies, func(r reply) bool { return r.node.Name == voters[0].Name && r.err != nil })
+	hasServed := func(m etcdMember) bool { return len(m.ClientURLs) > 0 }
 	for _, r := range replies {
 		var reason string
 		switch {
 		case r.err != nil:
 			reason = fmt.Sprintf("%s to answer (%s)", r.node, ExplainUnreachable(r.err))
+		case r.intro == nil && isVoter && firstIsDown && !slices.ContainsFunc(r.members, hasServed):
+			// That etcd has never had a quorum, and may need this node as a founder. Only the first voter can tell.
 		case r.intro == nil:
 			if !isVoter || r.clusterID != c.etcdID(voters, formation) {
 				join = r.clusterID

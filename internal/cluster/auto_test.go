@@ -31,6 +31,8 @@ func TestEmptyNodeFoundsOnlyIfAllAreEmpty(t *testing.T) {
 		{".o--", true, ""},
 		{"f.fe", true, ""}, // its own disk was lost while the cluster formed
 		{"e.re", true, ""},
+		{"-.fe", false, "a (h1:2380) to answer"},
+		{"-.re", true, ""},
 	} {
 		c := config(all[strings.IndexByte(tc.answers, '.')].Name)
 		var replies []reply
