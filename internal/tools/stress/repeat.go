@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -66,7 +65,7 @@ var (
 	slowTest   = regexp.MustCompile(`(?m)^ *--- PASS: (\w+)\S* \([1-9]`) // it or a subtest took a second or more
 )
 
-// run runs the tests once, and prints their output if they fail.
+// run runs the tests once. If they fail, the batch's error has their output, and ends with their names.
 func (b *batch) run(ctx context.Context) (out []byte) {
 	cmd := exec.CommandContext(ctx, b.binary, "-test.v", "-test.paniconexit0", "-test.timeout=30m", "-test.run=^("+strings.Join(b.tests, "|")+")$")
 	cmd.Dir, cmd.WaitDelay = b.dir, time.Minute
@@ -75,8 +74,7 @@ func (b *batch) run(ctx context.Context) (out []byte) {
 	b.runs++
 	b.spent += time.Since(began)
 	if err != nil {
-		os.Stdout.Write(out)
-		b.err = fmt.Errorf("%s failed in run %d: %w\n%s", b.dir, b.runs, err, strings.Join(failedTest.FindAllString(string(out), -1), "\n"))
+		b.err = fmt.Errorf("%s\n%s failed in run %d: %w\n%s", out, b.dir, b.runs, err, strings.Join(failedTest.FindAllString(string(out), -1), "\n"))
 	}
 	return out
 }
