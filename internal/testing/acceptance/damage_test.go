@@ -32,6 +32,7 @@ func TestDamageIsReportedAndNeverServed(t *testing.T) {
 	if err := json.Unmarshal(got.Body, &problem); err != nil || problem.Error == "" || problem.TraceID != got.TraceID() {
 		t.Errorf("the error is %s (%v), want JSON with the trace id %s", got.Body, err, got.TraceID())
 	}
+	s.awaitLog(got.TraceID())
 	if !logHasField(s, "trace_id", got.TraceID()) {
 		t.Errorf("no line of the log carries the trace id %s of the failed request:\n%s", got.TraceID(), s.LogTail())
 	}

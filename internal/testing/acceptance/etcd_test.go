@@ -133,9 +133,7 @@ func TestSystemNodeSurvivesFatalErrorOfEtcd(t *testing.T) {
 		for i := range c.Nodes {
 			c.checkServes(t, i, fmt.Sprint("key/", phase, i))
 		}
-		if !strings.Contains(broken.Log(), "this node's etcd has failed") {
-			t.Error("the log does not report that etcd has failed")
-		}
+		c.node(0).awaitLog("this node's etcd has failed")
 	}
 	checkEtcdFailed("running")
 	c.awaitProblem(t, 1, "cluster_has_leader", 1)

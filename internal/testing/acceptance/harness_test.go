@@ -8,11 +8,13 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
@@ -63,6 +65,7 @@ var dependOnSource = sync.OnceValue(func() error {
 const (
 	startTimeout = 30 * time.Second // from launch to ready, on a busy machine
 	stopTimeout  = 50 * time.Second // from SIGTERM to the exit; the drain, peers, etcd and traces may take 21 s
+	logTimeout   = 30 * time.Second // from an event to its line in the log
 )
 
 // A testNode is a daemon that fails the test on errors.
@@ -91,6 +94,12 @@ func (n testNode) start() {
 func (n testNode) stop() {
 	n.t.Helper()
 	rig.Within(n.t, stopTimeout, n.Stop)
+}
+
+// awaitLog waits until the daemon's log contains text. A daemon may answer, or show a new state, before it logs that.
+func (n testNode) awaitLog(text string) {
+	n.t.Helper()
+	poll.UntilTrue(n.t, logTimeout, fmt.Sprintf("the log of %s says %q", n.Host, text), func() bool { return strings.Contains(n.Log(), text) })
 }
 
 // awaitExit waits until a launched daemon exits on its own, and returns its exit code.

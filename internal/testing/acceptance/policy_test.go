@@ -175,9 +175,7 @@ func TestPolicyIsAdoptedAndDroppedWhileTheClusterServes(t *testing.T) {
 	if _, err := io.Copy(io.Discard, stream.Body); errors.Is(err, context.DeadlineExceeded) {
 		t.Error("the stream of a revoked token has not ended")
 	}
-	if !strings.Contains(c.Nodes[2].Log(), "token=@node_1") {
-		t.Error("the log does not name the token that has made a change")
-	}
+	c.node(2).awaitLog("token=@node_1")
 
 	awaitRefusal("drop", "the tokens in the -token-file of node_1 differ from the policy")
 	write(first.sudo("policy", "token-file"), files...)

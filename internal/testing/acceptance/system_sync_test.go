@@ -53,9 +53,7 @@ func TestSystemFailedSyncStopsAllLaterWrites(t *testing.T) {
 			if s.scrape().value(t, "estorajed_store_failed") != 1 {
 				t.Error("estorajed_store_failed is not 1")
 			}
-			if !strings.Contains(s.Log(), "[ERROR]") {
-				t.Errorf("the log has no error:\n%s", s.LogTail())
-			}
+			s.awaitLog("[ERROR]")
 			if err := load.check(t.Context()); err != nil {
 				t.Errorf("reads after the failure: %v", err)
 			}

@@ -71,13 +71,15 @@ func (c testCluster) checkOnlyNodeCertsAccepted(certs string) {
 					}
 					config.Certificates = []tls.Certificate{cert}
 				}
-				poll.Until(c.t, 10*time.Second, func() error { // at most one rejection per second is logged
-					before := len(d.Log())
+				// At most one rejection per second is logged, and only after the client has seen it. So the line may
+				// belong to an earlier attempt.
+				before := len(d.Log())
+				poll.Until(c.t, logTimeout, func() error {
 					if accepted := acceptsConnection(address, config, tc.accepted); accepted != tc.accepted {
 						c.t.Errorf("%s: a certificate from %q was accepted: %v, want %v", address, tc.folder, accepted, tc.accepted)
 					}
 					if !strings.Contains(d.Log()[before:], tc.reason) {
-						return fmt.Errorf("the log does not say %s", tc.reason)
+						return fmt.Errorf("the log of %s does not say %s:\n%s", address, tc.reason, d.Log()[before:])
 					}
 					return nil
 				})

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
@@ -111,12 +110,7 @@ func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 	}
 	first := expiry()
 	issueCerts(t, certs, "n1=127.0.0.1")
-	poll.Until(t, 20*time.Second, func() error {
-		if !strings.Contains(s.Log(), "new certificates are in use") {
-			return errors.New("the node does not use the new certificate")
-		}
-		return nil
-	})
+	s.awaitLog("new certificates are in use")
 	if second := expiry(); first == "" || second == first {
 		t.Errorf("the expiry metric is %q after renewal and was %q before, want a change", second, first)
 	}
@@ -243,7 +237,7 @@ func TestSystemClusterChangesItsCA(t *testing.T) {
 		}
 	}
 	trust(append(oldCA, newCA...))
-	for i, d := range c.Nodes {
+	for i := range c.Nodes {
 		for _, name := range []string{"tls.crt", "tls.key"} {
 			b, err := os.ReadFile(filepath.Join(renewed, harness.NodeName(i), name))
 			if err != nil {
@@ -251,12 +245,7 @@ func TestSystemClusterChangesItsCA(t *testing.T) {
 			}
 			write(filepath.Join(certs, harness.NodeName(i), name), b)
 		}
-		poll.Until(t, 20*time.Second, func() error {
-			if !strings.Contains(d.Log(), "new certificates are in use") {
-				return errors.New("the node does not use the new certificate")
-			}
-			return nil
-		})
+		c.node(i).awaitLog("new certificates are in use")
 	}
 	trust(newCA)
 	for i, d := range c.Nodes {
@@ -303,12 +292,7 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 	if _, _, err := doRequest(newTLSClient(t, clientCerts, false), "GET", url, ""); err == nil {
 		t.Error("a client without a certificate was served; want it rejected")
 	}
-	poll.Until(t, 10*time.Second, func() error {
-		if !strings.Contains(s.Log(), "a client's TLS handshake failed") {
-			return errors.New("the log does not say that a client was refused")
-		}
-		return nil
-	})
+	s.awaitLog("a client's TLS handshake failed")
 	s.stop()
 }
 

@@ -98,6 +98,7 @@ func TestTokensGuardACluster(t *testing.T) {
 			}
 			return err
 		})
+		c.node(i).awaitLog("line 2: reed is unknown")
 		if n := strings.Count(c.Nodes[i].Log(), "line 2: reed is unknown"); n != 1 {
 			t.Errorf("%s logged the error in the token file %d times, want once", harness.NodeName(i), n)
 		}
@@ -114,9 +115,9 @@ func TestStartSaysWhatOthersMayDo(t *testing.T) {
 	}{{"-bind=127.0.0.1", false}, {"-bind=*", true}} {
 		s := newTestNode(t, t.TempDir(), tc.flag)
 		s.start()
+		s.stop()
 		if got := strings.Contains(s.Log(), line); got != tc.want {
 			t.Errorf("%s: the log contains %q: %v, want %v", tc.flag, line, got, tc.want)
 		}
-		s.stop()
 	}
 }
