@@ -72,9 +72,7 @@ func TestDuSumsFoldersAndMistypedPrefixesGetAdvice(t *testing.T) {
 			t.Errorf("%s of a key that exists: %s", command, out)
 		}
 	}
-	if log := n.Log(); !strings.Contains(log, "the token star has the prefix") {
-		t.Errorf("the node gives no advice on the star: %s", log)
-	}
+	n.awaitLog("the token star has the prefix")
 }
 
 func TestExpireAppliesTodaysRulesAndLosesNoWrite(t *testing.T) {

@@ -84,7 +84,7 @@ func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 	if after := c.node(0).scrape().value(t, "estorajed_start_timestamp_seconds"); after != before {
 		t.Error("the node restarted; want etcd to recover within the same process")
 	}
-	c.node(0).awaitLog("this node's etcd runs again")
+	poll.UntilTrue(t, logTimeout, "the recovery is logged", func() bool { return strings.Contains(d.Log()[logOffset:], "etcd runs again") })
 	text := d.Log()[logOffset:]
 	for line, want := range map[string]int{"this node's etcd does not run": 1, "this node's etcd runs again": 1} {
 		if got := strings.Count(text, line); got != want {

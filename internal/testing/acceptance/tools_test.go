@@ -156,8 +156,8 @@ func TestToolsAndBrowsersPassTheBalancer(t *testing.T) {
 			t.Errorf("PROPFIND %s = %q, %v; want %q", path, got.Hrefs, err, want)
 		}
 	}
-	node.awaitLog("PROPFIND")
-	if log := node.Log(); strings.Contains(log, token) || strings.Contains(log, login) {
+	node.stop()
+	if log := node.Log(); !strings.Contains(log, "PROPFIND") || strings.Contains(log, token) || strings.Contains(log, login) {
 		t.Error("the log must name the requests, but not their login")
 	}
 }
