@@ -86,14 +86,13 @@ func (c Config) judge(replies []reply) (join uint64, formation string, waiting [
 		}
 	}
 	firstIsDown := slices.ContainsFunc(replies, func(r reply) bool { return r.node.Name == voters[0].Name && r.err != nil })
-	hasServed := func(m etcdMember) bool { return len(m.ClientURLs) > 0 }
 	for _, r := range replies {
 		var reason string
 		switch {
 		case r.err != nil:
 			reason = fmt.Sprintf("%s to answer (%s)", r.node, ExplainUnreachable(r.err))
-		case r.intro == nil && isVoter && firstIsDown && !slices.ContainsFunc(r.members, hasServed):
-			// That etcd has never had a quorum, and may need this node as a founder. Only the first voter can tell.
+		case r.intro == nil && isVoter && firstIsDown && r.expects(voters[0]) && r.expects(findByName(voters, c.Name)):
+			// That cluster is still forming, and may need this node as a founder. Only the first voter can tell.
 		case r.intro == nil:
 			if !isVoter || r.clusterID != c.etcdID(voters, formation) {
 				join = r.clusterID
@@ -104,7 +103,9 @@ func (c Config) judge(replies []reply) (join uint64, formation string, waiting [
 			reason = fmt.Sprintf("%s, which was started with another -secret or -await-restore: give all nodes the same", r.node)
 		default:
 			reason, _ = c.checkAnswer(voters, r.node, r.voterAnswer)
-			if reason == "" && containsName(voters, r.node.Name) && (isFirst || !isVoter) {
+			// A voter that has lost its disk joins, so it will never be a founder.
+			lostDisk := slices.ContainsFunc(replies, func(other reply) bool { return other.remembers(r.node) })
+			if reason == "" && containsName(voters, r.node.Name) && !lostDisk && (isFirst || !isVoter) {
 				reason = fmt.Sprintf("%s to see that all nodes are empty", r.node)
 			}
 		}

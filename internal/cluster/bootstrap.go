@@ -145,6 +145,20 @@ func (b *bootstrap) close() {
 	b.wg.Wait()
 }
 
+// remembers reports whether the answering etcd has seen that voter's etcd run.
+func (a voterAnswer) remembers(voter Initial) bool {
+	return slices.ContainsFunc(a.members, func(m etcdMember) bool { return m.is(voter) && len(m.ClientURLs) > 0 })
+}
+
+// expects reports whether the answering etcd lists that voter, but has never seen its etcd run.
+func (a voterAnswer) expects(voter Initial) bool {
+	return slices.ContainsFunc(a.members, func(m etcdMember) bool { return m.is(voter) && len(m.ClientURLs) == 0 })
+}
+
+func (m etcdMember) is(voter Initial) bool {
+	return slices.Contains(hostPorts(m.PeerURLs), voter.address())
+}
+
 // checkAnswer checks another voter's answer against this node's configuration. waitReason is empty if both voters may
 // start in the same cluster. Otherwise it describes the mismatch, as the rest of a log line that begins "waiting for".
 // checkAnswer returns a *RefusalError if the answer shows that this node's etcd has run before. That run must have used
@@ -161,13 +175,12 @@ func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (wai
 		}
 		return "", nil
 	}
+	if a.remembers(findByName(voters, c.Name)) {
+		return "", wrongDirectoryError(c.Name)
+	}
 	var known []string // peer addresses of the members in the answer
 	for _, m := range a.members {
-		addrs := hostPorts(m.PeerURLs)
-		known = append(known, addrs...)
-		if slices.Contains(addrs, findByName(voters, c.Name).address()) && len(m.ClientURLs) > 0 {
-			return "", wrongDirectoryError(c.Name)
-		}
+		known = append(known, hostPorts(m.PeerURLs)...)
 	}
 	var wanted []string
 	for _, v := range voters {

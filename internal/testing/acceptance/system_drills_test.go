@@ -87,7 +87,7 @@ func drills() []faultDrill {
 func TestSystemDrills(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
-	if !inOwnNetwork(t) {
+	if !inOwnNetwork(t, 3) {
 		return
 	}
 	d := startDrillCluster(t)
@@ -118,13 +118,13 @@ func TestSystemDrills(t *testing.T) {
 }
 
 // inOwnNetwork repeats the test in a network namespace of its own. It returns true in there.
-func inOwnNetwork(t *testing.T) bool {
+func inOwnNetwork(t *testing.T, nodes int) bool {
 	const variable = "ACCEPTANCE_OWN_NETWORK"
 	if os.Getenv(variable) != "" {
 		mustRun(t, "ip", "link", "set", "lo", "up")
 		return true
 	}
-	reserveNodes(t, 3)
+	reserveNodes(t, nodes)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), variable+"=1", "ACCEPTANCE_BINARY="+binary)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
