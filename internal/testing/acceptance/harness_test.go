@@ -65,7 +65,7 @@ var dependOnSource = sync.OnceValue(func() error {
 const (
 	startTimeout = 30 * time.Second // from launch to ready, on a busy machine
 	stopTimeout  = 50 * time.Second // from SIGTERM to the exit; the drain, peers, etcd and traces may take 21 s
-	logTimeout   = 30 * time.Second // from an event to its line in the log
+	logTimeout   = 10 * time.Second // from an event to its line in the log
 )
 
 // A testNode is a daemon that fails the test on errors.

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
@@ -110,7 +111,12 @@ func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 	}
 	first := expiry()
 	issueCerts(t, certs, "n1=127.0.0.1")
-	s.awaitLog("new certificates are in use")
+	poll.Until(t, 20*time.Second, func() error {
+		if !strings.Contains(s.Log(), "new certificates are in use") {
+			return errors.New("the node does not use the new certificate")
+		}
+		return nil
+	})
 	if second := expiry(); first == "" || second == first {
 		t.Errorf("the expiry metric is %q after renewal and was %q before, want a change", second, first)
 	}
@@ -237,7 +243,7 @@ func TestSystemClusterChangesItsCA(t *testing.T) {
 		}
 	}
 	trust(append(oldCA, newCA...))
-	for i := range c.Nodes {
+	for i, d := range c.Nodes {
 		for _, name := range []string{"tls.crt", "tls.key"} {
 			b, err := os.ReadFile(filepath.Join(renewed, harness.NodeName(i), name))
 			if err != nil {
@@ -245,7 +251,12 @@ func TestSystemClusterChangesItsCA(t *testing.T) {
 			}
 			write(filepath.Join(certs, harness.NodeName(i), name), b)
 		}
-		c.node(i).awaitLog("new certificates are in use")
+		poll.Until(t, 20*time.Second, func() error {
+			if !strings.Contains(d.Log(), "new certificates are in use") {
+				return errors.New("the node does not use the new certificate")
+			}
+			return nil
+		})
 	}
 	trust(newCA)
 	for i, d := range c.Nodes {
@@ -292,7 +303,12 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 	if _, _, err := doRequest(newTLSClient(t, clientCerts, false), "GET", url, ""); err == nil {
 		t.Error("a client without a certificate was served; want it rejected")
 	}
-	s.awaitLog("a client's TLS handshake failed")
+	poll.Until(t, 10*time.Second, func() error {
+		if !strings.Contains(s.Log(), "a client's TLS handshake failed") {
+			return errors.New("the log does not say that a client was refused")
+		}
+		return nil
+	})
 	s.stop()
 }
 
