@@ -35,7 +35,7 @@ func (x *exchange) ready() error {
 	}
 	resp := map[string]string{"status": "ready"}
 	if node := x.request.URL.Query().Get("without"); node != "" && x.server.config.Without != nil {
-		resp["without"] = x.server.config.Without(node)
+		resp["without"] = x.server.config.Without(x.ctx, node)
 	}
 	if problem := x.server.config.Problem(); problem != "" {
 		resp["trouble"] = problem

@@ -20,6 +20,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/health"
 )
 
 // With Config.Auto, an empty node asks all nodes of Config.Initial what they are. If one runs etcd, it joins. If all
@@ -187,7 +188,7 @@ func (c *Cluster) awaitCopies(ctx context.Context, members []Member, predecessor
 
 // askWithout returns apitypes.Result.Without, or "" if the member does not tell.
 func (c *Cluster) askWithout(ctx context.Context, m Member, name string) string {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout+health.BriefLag)
 	defer cancel()
 	u := url.URL{Scheme: cmp.Or(m.Scheme, "http"), Host: net.JoinHostPort(m.Host, strconv.Itoa(m.Port)), Path: "/_ready", RawQuery: url.Values{"without": {name}}.Encode()}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)

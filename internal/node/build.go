@@ -86,7 +86,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
 		Status:   func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
 		StatusOf: n.statusOf, Policy: n.policy, Inviter: n.newInviter(),
-		Restoring: n.policy.Restoring, Record: n.record, Without: n.without,
+		Restoring: n.policy.Restoring, Record: n.record, Without: gates{n}.without,
 		Admit: n.admit, Top: n.top, TokenUses: n.tokenUses, BugReport: n.bugReport,
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
@@ -162,7 +162,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		InitialProgress: p.progressAtStart, Known: peerProgress, LSN: p.store.LSN, WaitForBegin: true,
 		OnOutdated: n.onRollbackReported, OnBehind: n.haltAsOlderCopy, OnStranger: n.onStranger, OnWrongCluster: n.onForeignClaim,
 		// Telemetry.
-		Events: tellingHub(o.PeerEvents(), p.hub), Inject: o.Inject, Extract: o.Extract,
+		Events: p.notePeerLoss(o.PeerEvents()), Inject: o.Inject, Extract: o.Extract,
 	})
 	o.RegisterStatus(observe.Status{
 		Store: func() store.Status { return n.storeStatus(p) }, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,

@@ -45,7 +45,8 @@ func (n *Node) watchFaults(ctx context.Context) error {
 		facts := n.clusterFacts(view)
 		own, was := facts.Reports[n.identity.Node], pending
 		pending = [2]ring.Partitions{own.Incomplete, own.Damaged}
-		if state.repaired.Swap(false) || pending != was || own.Incomplete.Len()+own.Damaged.Len() == 0 || len(own.Unreachable) > 0 {
+		waitsForOthers := len(own.Unreachable) > 0 || facts.Behind()[n.identity.Node]
+		if state.repaired.Swap(false) || pending != was || own.Incomplete.Len()+own.Damaged.Len() == 0 || waitsForOthers {
 			state.repairIdle.Store(0)
 		} else {
 			state.repairIdle.Add(int64(health.CheckInterval))

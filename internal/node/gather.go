@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
@@ -82,6 +83,26 @@ func gather[T any](ctx context.Context, n *Node, topic string, timeout time.Dura
 	}
 	slices.Sort(missing)
 	return answers, missing
+}
+
+// askAll asks all members at once, and returns the answers that come in time.
+func askAll[T any](ctx context.Context, view *cluster.View, timeout time.Duration, ask func(context.Context, ring.NodeID) (T, error)) map[ring.NodeID]T {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	var mu sync.Mutex // guards answers
+	answers := map[ring.NodeID]T{}
+	for _, m := range view.Members {
+		wg.Go(func() {
+			if answer, err := ask(ctx, m.Node); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[m.Node] = answer
+			}
+		})
+	}
+	wg.Wait()
+	return answers
 }
 
 const sharedMaxAge = time.Second

@@ -133,3 +133,16 @@ func (p repairPeer) Digests(ctx context.Context, req inventory.DigestRequest) (i
 func (p repairPeer) List(ctx context.Context, l inventory.ListRequest) (inventory.Entries, error) {
 	return p.conn.List(ctx, l)
 }
+
+// notePeerLoss makes events tell the parts when the connection to a peer ends.
+func (p *parts) notePeerLoss(events peer.Events) peer.Events {
+	observe := events.Down
+	events.Down = func(node ring.NodeID, reason string, cause error) {
+		p.repair.FellBehind() // only that peer knew which of its writes this node lacks
+		p.hub.ConnectionEnded()
+		if observe != nil {
+			observe(node, reason, cause)
+		}
+	}
+	return events
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/cluster"
@@ -64,45 +63,4 @@ func (c commands) Plan(_ context.Context, change, node string, weight float64) (
 		warning = c.backupWarning(node)
 	}
 	return health.Join(fmt.Sprintf("%s %s would %s", change, node, forecast), health.ZoneRisk(target, members), warning, "nothing was changed"), nil
-}
-
-// PlanStop answers whether a node may be stopped now. An error is a no.
-func (c commands) PlanStop(ctx context.Context, node string) (string, error) {
-	if !c.serving() {
-		return "", health.NotYetError(fmt.Sprintf("cannot tell whether %s may be stopped: %s", node, c.waitReason()))
-	}
-	// Heartbeats would take a moment to miss a node that has only just gone.
-	catchingUp := askAll(ctx, c.view.Load(), planStopTimeout, func(ctx context.Context, id ring.NodeID) (bool, error) {
-		d, err := c.askMoves(ctx, id)
-		return d.CatchingUpFor > 0, err
-	})
-	view := c.view.Load()
-	_, m, err := nodeIntentFor(&cluster.Intent{}, view.Members, node)
-	if err != nil {
-		return "", err
-	}
-	staying := c.clusterFacts(view).Staying(catchingUp)
-	return staying.PlanStop(m.Node, c.etcdStatus(view, staying.Reports).Voters)
-}
-
-const planStopTimeout = 2 * time.Second
-
-// askAll asks all members at once, and returns the answers that come in time.
-func askAll[T any](ctx context.Context, view *cluster.View, timeout time.Duration, ask func(context.Context, ring.NodeID) (T, error)) map[ring.NodeID]T {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var wg sync.WaitGroup
-	var mu sync.Mutex // guards answers
-	answers := map[ring.NodeID]T{}
-	for _, m := range view.Members {
-		wg.Go(func() {
-			if answer, err := ask(ctx, m.Node); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				answers[m.Node] = answer
-			}
-		})
-	}
-	wg.Wait()
-	return answers
 }

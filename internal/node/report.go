@@ -15,9 +15,15 @@ import (
 func (n *Node) report() health.Report {
 	p, view := n.parts.Load(), n.view.Load()
 	fit, clock := n.fitness(), p.replica.ClockReport()
+	at, lags := time.Now(), p.coord.Lags() // before the hints, as a late accept may just be turning into one
+	brief, behind := p.repair.Owed()
+	for _, node := range brief {
+		lags[node] = max(lags[node], health.BriefLag) // a write is older than its hint
+	}
 	s := health.Report{
+		At: at, Lags: lags, Behind: behind,
 		Clock: clock.Now, Stored: clock.Stored, Bound: clock.Bound, Policy: n.policy.Serial(), SavedPolicy: n.policy.Saved(),
-		State: fit.State, Ready: fit.Ready(), Epoch: view.Table.Epoch, Full: n.diskFull(), Behind: p.repair.NodesBehind(), SlowSync: p.replica.SlowSync(),
+		State: fit.State, Ready: fit.Ready(), Epoch: view.Table.Epoch, Full: n.diskFull(), SlowSync: p.replica.SlowSync(),
 		Incomplete: ring.NewPartitions(p.repair.Incomplete()), Damaged: ring.NewPartitions(p.store.UntrustedPartitions()),
 		SyncTime: n.disk.SyncTime(), Pause: time.Duration(n.faultState.pause.Load()), RepairIdle: time.Duration(n.faultState.repairIdle.Load()),
 	}
@@ -40,14 +46,18 @@ func (n *Node) report() health.Report {
 // frozen or cut off from a peer, which the peer then reports, and while it refuses writes.
 func (n *Node) watchMissedWrites(ctx context.Context) error {
 	p := n.parts.Load()
-	wasRefusing, wasReported := false, false
+	wasRefusing := false
 	for range sleep.Every(ctx, peer.HeartbeatInterval/2) {
 		refusing := n.fullDetector.full(p.store.Status(), time.Now()) || p.replica.Unfit() != nil
-		reported := slices.ContainsFunc(p.peers.Status(), func(s peer.Status) bool { return slices.Contains(s.Report.Behind, n.identity.Node) })
-		if wasRefusing && !refusing || reported && !wasReported {
+		if wasRefusing && !refusing {
 			p.repair.FellBehind()
 		}
-		wasRefusing, wasReported = refusing, reported
+		wasRefusing = refusing
+		_, behind := p.repair.Owed()
+		for _, s := range p.peers.Status() {
+			behind = append(behind, s.Report.Behind...)
+		}
+		p.repair.SetBehind(slices.Contains(behind, n.identity.Node))
 	}
 	return nil
 }

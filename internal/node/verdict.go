@@ -7,8 +7,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/estorajed/estorajed/internal/model/apitypes"
-
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/register"
@@ -95,20 +93,6 @@ func (n *Node) problem() string {
 		problems = append(problems, f.Text)
 	}
 	return health.Join(append(problems, n.restoreProblem(), v.Trouble(), n.longValuesProblem(), n.nodeProblem(v.Served()))...)
-}
-
-// without implements api.Config.Without.
-func (n *Node) without(name string) string {
-	if !n.serving() {
-		return ""
-	}
-	view := n.view.Load()
-	facts := n.clusterFacts(view)
-	maps.DeleteFunc(facts.Reports, func(node ring.NodeID, _ health.Report) bool { return view.NameOf(node) == name })
-	if v := facts.Verdict(health.Verdict{}); v.Spare < 0 {
-		return v.String()
-	}
-	return apitypes.CompleteWithout
 }
 
 // cutOff implements api.Config.CutOff.

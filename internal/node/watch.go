@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/cluster/peer"
 	"github.com/estorajed/estorajed/internal/feature/cas"
 	"github.com/estorajed/estorajed/internal/feature/expiry"
 	"github.com/estorajed/estorajed/internal/feature/watch"
@@ -90,16 +89,4 @@ func (s notifyingStore) Put(ctx context.Context, k key.Key, epoch uint64, rec re
 		}
 	}
 	return err
-}
-
-// tellingHub returns events that also tell the hub of each connection that ends.
-func tellingHub(events peer.Events, hub *watch.Hub) peer.Events {
-	observe := events.Down
-	events.Down = func(node ring.NodeID, reason string, cause error) {
-		hub.ConnectionEnded()
-		if observe != nil {
-			observe(node, reason, cause)
-		}
-	}
-	return events
 }

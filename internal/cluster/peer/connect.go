@@ -55,7 +55,7 @@ func (p *Peer) connect(ctx context.Context, timeout time.Duration, dial dialFunc
 	if s.handshake, err = p.checkServer(header); err != nil {
 		return nil, err
 	}
-	s.recordPeerState(s.handshake.GetState())
+	s.recordPeerState(s.handshake.GetState(), time.Time{})
 	window := int32(streamWindow)
 	if s.handshake.GetPaced() {
 		window = wideWindow

@@ -81,8 +81,8 @@ func (s *session) receiveHeartbeats() {
 			return
 		}
 		s.received.Store(true)
-		s.recordPeerState(beat.GetState())
 		sent := s.sentAt[beat.GetNumber()%uint64(len(s.sentAt))].Load()
+		s.recordPeerState(beat.GetState(), s.began.Add(time.Duration(sent)))
 		rtt := max(int64(time.Since(s.began))-sent, 0)
 		if onAgreed, now := s.peer.peers.config.OnAgreed, beat.GetState().GetAgreed(); onAgreed != nil && now != 0 {
 			onAgreed(time.UnixMicro(now), time.Duration(rtt))
@@ -109,8 +109,8 @@ const (
 	rttSamplesMin = 6
 )
 
-// recordPeerState records the state that the other node reports.
-func (s *session) recordPeerState(state *wire.State) {
+// recordPeerState records the state that the other node reports. See health.Report.At.
+func (s *session) recordPeerState(state *wire.State, at time.Time) {
 	reported := &health.Report{
 		Ready: state.GetReady(), Epoch: state.GetEpoch(), Clock: register.Time(state.GetClock()), State: health.State(state.GetName()),
 		Stored: register.Time(state.GetStored()), Bound: register.Time(state.GetBound()), Policy: state.GetPolicy(), SavedPolicy: state.GetSavedPolicy(),
@@ -118,6 +118,7 @@ func (s *session) recordPeerState(state *wire.State) {
 		Unreachable: convertAll[ring.NodeID](state.GetUnreachable()), Behind: convertAll[ring.NodeID](state.GetBehind()),
 		Lossy: convertAll[ring.NodeID](state.GetLossy()), Remoteness: time.Duration(state.GetRemoteness()), SlowSync: time.Duration(state.GetSlowSync()),
 		SyncTime: time.Duration(state.GetSyncTime()), Pause: time.Duration(state.GetPause()), RepairIdle: time.Duration(state.GetRepairIdle()),
+		Lags: convertMap[ring.NodeID, time.Duration](state.GetLags()), At: at,
 	}
 	for _, p := range state.GetPaths() {
 		reported.Paths = append(reported.Paths, health.Path{Node: ring.NodeID(p.GetNode()), RTT: time.Duration(p.GetRoundTrip()), Obstacle: health.Cause(p.GetObstacle())})
@@ -161,13 +162,21 @@ func (p *Peers) state() *wire.State {
 		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: string(s.State), Mark: p.lsn(), Wall: wall,
 		Stored: uint64(s.Stored), Bound: uint64(s.Bound), Agreed: agreed, Policy: s.Policy, SavedPolicy: s.SavedPolicy,
 		Full: s.Full, Incomplete: []byte(s.Incomplete), Damaged: []byte(s.Damaged),
-		Unreachable: convertAll[uint32](s.Unreachable), Behind: convertAll[uint32](s.Behind),
+		Unreachable: convertAll[uint32](s.Unreachable), Behind: convertAll[uint32](s.Behind), Lags: convertMap[uint32, int64](s.Lags),
 	}
 }
 
 func convertAll[To, From ~uint32](list []From) (converted []To) {
 	for _, v := range list {
 		converted = append(converted, To(v))
+	}
+	return converted
+}
+
+func convertMap[K ~uint32, V ~int64, FromK ~uint32, FromV ~int64](m map[FromK]FromV) map[K]V {
+	converted := make(map[K]V, len(m))
+	for k, v := range m {
+		converted[K(k)] = V(v)
 	}
 	return converted
 }

@@ -128,6 +128,7 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 		if answer.State = s.peers.state(); proto.Size(answer) > handshakeMax/2 {
 			// The lists of a large ring do not fit. The first heartbeat follows at once, and brings them.
 			answer.State.Incomplete, answer.State.Damaged, answer.State.Unreachable, answer.State.Behind, answer.State.Paths = nil, nil, nil, nil, nil
+			answer.State.Lags = nil
 		}
 		if err := stream.SendHeader(encodeHandshake(answer)); err != nil {
 			return err

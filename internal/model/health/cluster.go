@@ -27,6 +27,9 @@ type Report struct {
 	Behind      []ring.NodeID   // the members that have yet to receive writes that they missed, from this node
 	Lossy       []ring.NodeID   // the members that the node's large packets do not reach
 
+	Lags map[ring.NodeID]time.Duration // by member: the age of the oldest write that the node has yet to bring there
+	At   time.Time                     // by the receiver's clock, the report is no older than this; zero before the first heartbeat
+
 	Remoteness time.Duration // the median round trip to the node's peers
 	SlowSync   time.Duration // how long a sync of its journal takes; 0 unless that is slow
 
@@ -58,6 +61,7 @@ type Cluster struct {
 	Reports   map[ring.NodeID]Report   // of the members that are up
 	Name      func(ring.NodeID) string // also knows former members
 	Faults    []Fault                  // see Diagnose
+	Asked     time.Time                // unless it is zero, a node is behind while it may lack any write from before; see Cluster.Behind
 }
 
 func (c Cluster) member(node ring.NodeID) (m ring.Member, found bool) {
@@ -74,8 +78,11 @@ func (c Cluster) isUp(node ring.NodeID) bool {
 
 func (c Cluster) conditions() map[ring.NodeID]ring.Condition {
 	conditions := make(map[ring.NodeID]ring.Condition, len(c.Reports))
+	behind := c.Behind()
 	for id, r := range c.Reports {
-		conditions[id] = r.condition()
+		condition := r.condition()
+		condition.Behind = behind[id]
+		conditions[id] = condition
 	}
 	return conditions
 }

@@ -31,7 +31,7 @@ func (v Verdict) Outlook(moves Moves) string {
 		switch {
 		case !holds || !c.Up && leaves && v.Served():
 		case !c.Up && slices.ContainsFunc(v.Faults, func(f Fault) bool { return f.Cuts(name) }),
-			c.Incomplete != "" && v.isBlamed(m.ID, Fault.isInLinks):
+			(c.Incomplete != "" || c.Behind) && v.isBlamed(m.ID, Fault.isInLinks):
 			if event := "the links work again"; !slices.Contains(events, event) {
 				events = append(events, event)
 			}

@@ -17,22 +17,17 @@ func (e NotYetError) Error() string { return string(e) }
 // Staying returns the cluster with only the nodes that a stop may rely on. catchingUp has the nodes that have just
 // answered, and says whether each is still catching up.
 func (c Cluster) Staying(catchingUp map[ring.NodeID]bool) Cluster {
-	behind := map[ring.NodeID]bool{}
-	for _, r := range c.Reports {
-		for _, id := range r.Behind {
-			behind[id] = true
-		}
-	}
-	staying := map[ring.NodeID]Report{}
+	staying, behind := map[ring.NodeID]Report{}, slices.Collect(maps.Keys(c.Behind()))
 	for id, r := range c.Reports {
 		late, answered := catchingUp[id]
 		if !answered || r.State == Draining || r.State == Stopping { // a node that stops still answers, but not for long
 			continue
 		}
-		if r.Incomplete == "" && (late || behind[id]) {
+		if r.Incomplete == "" && late {
 			// The node runs an earlier release, or has only just fallen behind. Any of its copies may be incomplete.
 			r.Incomplete = ring.AllPartitions(len(c.Table.Sets))
 		}
+		r.Behind = behind // also by the word of the nodes that do not stay
 		staying[id] = r
 	}
 	c.Reports = staying
@@ -84,6 +79,8 @@ func (c Cluster) PlanStop(node ring.NodeID, voters []Voter) (string, error) {
 		return "", errors.New(name + " must not be stopped: etcd has too few voters to keep its quorum without it; keys would still be served; waiting does not help")
 	case votes && healthyVoters <= len(voters)/2:
 		return notYet("etcd would have no quorum, with %d of %d voters healthy", healthyVoters, len(voters))
+	case len(voters) == 1 && c.isUp(node) && min(len(c.Reports), c.MaxVoters) >= minCopiesToSpareOne && c.Table.HasNode(node):
+		return notYet("etcd is still adding its voters, and would have no quorum without its second")
 	}
 	for _, a := range slices.Sorted(maps.Keys(c.Reports)) {
 		for _, b := range c.Reports[a].Unreachable {

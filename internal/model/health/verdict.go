@@ -163,7 +163,7 @@ func (v Verdict) cause(node ring.NodeID, part int, health ring.Health) string {
 		return "cannot save the ring"
 	case c.Damaged.Has(part):
 		return "damaged copies"
-	case !c.Incomplete.Has(part) || health == ring.Unavailable: // a node that is cut off doubts all its copies
+	case !c.Incomplete.Has(part) && !c.Behind || health == ring.Unavailable: // a node that is cut off doubts all its copies
 		return ""
 	case v.isBlamed(node, Fault.isInLinks):
 		return "broken links"

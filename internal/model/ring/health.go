@@ -44,6 +44,7 @@ func (p Partitions) Len() (n int) {
 type Condition struct {
 	Up         bool
 	ReadOnly   bool       // its disk is full or has failed
+	Behind     bool       // writes have yet to reach it, so none of its copies counts as complete
 	Incomplete Partitions // copies that are still being filled, or that may have missed writes
 	Damaged    Partitions // copies with damaged keys; the node gives no answer for those keys
 	// StuckAt is the epoch of the node's table if the node cannot adopt a newer one, and otherwise 0. Such a node does
@@ -124,7 +125,7 @@ func (t *Table) Redundancy(part int, nodes map[NodeID]Condition, wanted int) Red
 // IsComplete reports whether a holder's copy of a partition counts towards Redundancy.Complete.
 func (t *Table) IsComplete(part int, node NodeID, c Condition) bool {
 	s := t.Sets[part]
-	return c.answers(s) && c.filled(s, part, node) && !c.ReadOnly && !c.Damaged.Has(part)
+	return c.answers(s) && c.filled(s, part, node) && !c.Behind && !c.ReadOnly && !c.Damaged.Has(part)
 }
 
 func (c Condition) answers(s Set) bool { return c.Up && (c.StuckAt == 0 || c.StuckAt >= s.Epoch) }

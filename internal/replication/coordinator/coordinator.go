@@ -141,6 +141,7 @@ type Coordinator struct {
 	turns      turns
 	lineage    Lineage
 	slow       slowNodes
+	late       lateAccepts
 	latency    latencyEstimator
 	latencies  latencyCounts
 	stragglers sync.WaitGroup // counts the messages and goroutines that may outlive their operation
@@ -197,6 +198,7 @@ func New(c Config) *Coordinator {
 		timeout:       c.Timeout,
 		events:        c.Events,
 		turns:         turns{queues: map[key.Key][]*waiter{}},
+		late:          lateAccepts{since: map[*reply]time.Time{}},
 		ownLink:       c.OwnLink,
 		scratch:       c.Scratch,
 		spareChunks:   make(chan struct{}, spareChunksMax),

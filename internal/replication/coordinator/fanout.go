@@ -32,6 +32,8 @@ type reply struct {
 	answer  register.Answer
 	body    io.ReadSeekCloser // the local copy's value, if a Look opened it
 	err     error
+
+	answered bool // see lateAccepts
 }
 
 // An exchange is the latest message to one replica, and what came of it.
@@ -44,6 +46,7 @@ type exchange struct {
 	late    bool           // no answer came in time
 	granted bool           // the replica's answer counts towards the quorum
 	version register.Stamp // the version that the replica reported or accepted
+	accept  *reply         // set if the message is an accept
 	err     error
 }
 
@@ -78,6 +81,11 @@ func (p *proposer) close() {
 		f.inbox.close()
 		for _, cancel := range f.cancels {
 			cancel()
+		}
+		for i := range f.exchanges {
+			if ex := &f.exchanges[i]; ex.waiting && ex.accept != nil {
+				p.late.add(ex.accept)
+			}
 		}
 		f.localCopy.close()
 		if f.timer != nil {

@@ -242,9 +242,13 @@ func (p *proposer) sendHedges(ctx context.Context) {
 // Prepare is cancelled when the operation ends. An Accept is not: a slow replica should store the record even after the
 // others have decided the write. It may also wait there for an upload that trails behind.
 func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) {
-	p.track(exchange{node: m.To, round: m.Round, waiting: true, sentAt: now})
 	limit, lifetime, end := p.lifetimeOf(&m)
 	c, k, inbox, resp, deadline := p.Coordinator, p.k, &p.fanout.inbox, &reply{message: m}, now.Add(limit)
+	ex := exchange{node: m.To, round: m.Round, waiting: true, sentAt: now}
+	if m.Phase == register.Accept {
+		ex.accept = resp
+	}
+	p.track(ex)
 	c.stragglers.Add(1)
 	finish := func(a register.Answer, err error) {
 		end()
@@ -252,6 +256,9 @@ func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) 
 		// A late refusal may come from the replica's floor, and not from a newer write.
 		if resp.message.Phase == register.Accept && (err != nil || a.Reply == register.Stale || a.Reply == register.Refused && time.Since(now) > phaseTimeout) {
 			c.onMissedWrite(resp.message.To, k)
+		}
+		if resp.message.Phase == register.Accept {
+			c.late.remove(resp)
 		}
 		inbox.put(resp)
 		c.stragglers.Done()

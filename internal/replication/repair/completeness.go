@@ -9,7 +9,7 @@ import (
 // A completeness tracks which of this node's partitions are known to have every chosen record. It serves reports to the
 // operator, and tells the Filler what to copy. Moves do not rest on it; they rest on Verification.
 //
-// A partition becomes incomplete at startup, and when this node joins it or learns that it has missed writes. So does a
+// A partition becomes incomplete at startup, and when this node joins it or may have missed writes. So does a
 // partition in which this node is cut off from a majority of the current holders. Every chosen record is on such a
 // majority. So the partition is complete again once later comparisons cover a majority of the current holders. This
 // node counts if it is one of them.
@@ -17,6 +17,7 @@ type completeness struct {
 	node   ring.NodeID
 	copies []localCopy // by partition
 	resets uint64      // number of times that a partition's comparisons were discarded
+	behind bool        // see Repairer.SetBehind
 }
 
 // A localCopy is this node's copy of one partition. It is the zero value if the node does not hold the partition.
@@ -70,14 +71,17 @@ func (c *completeness) noteCutOff(isUp func(ring.NodeID) bool) (fellBehind bool)
 	return fellBehind
 }
 
-// resetAll makes all partitions of this node incomplete.
+// resetAll makes all partitions incomplete in which this node can miss a write.
 func (c *completeness) resetAll() {
 	for part := range c.copies {
-		if c.copies[part].held {
+		if c.copies[part].canMissWrites() {
 			c.reset(&c.copies[part])
 		}
 	}
 }
+
+// canMissWrites reports whether the other holders may form a quorum. A majority of one or two needs all.
+func (lc *localCopy) canMissWrites() bool { return len(lc.set.Current) > 2 || len(lc.set.Next) > 0 }
 
 func (c *completeness) reset(lc *localCopy) {
 	c.resets++
@@ -110,7 +114,7 @@ func (lc *localCopy) needs(node ring.NodeID) bool {
 // incomplete returns the incomplete partitions in ascending order.
 func (c *completeness) incomplete() (parts []int) {
 	for part := range c.copies {
-		if c.copies[part].incomplete {
+		if lc := &c.copies[part]; lc.incomplete || c.behind && lc.canMissWrites() {
 			parts = append(parts, part)
 		}
 	}

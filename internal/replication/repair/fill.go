@@ -10,7 +10,6 @@ import (
 
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/register"
-	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 const (
@@ -18,7 +17,6 @@ const (
 	stretchMax      = 16 // see Repairer.updateStretch
 	nearRTT         = 3 * time.Millisecond
 	hintsWaitMax    = maxPostponement // longest time for which fills wait for the replay of hints to this node
-	briefReplay     = 2 * time.Second // a node whose hints take longer to replay counts as behind
 )
 
 // fillLoop completes this node's copies. It runs the fills that the Filler hands out.
@@ -145,29 +143,6 @@ func (r *Repairer) recordComparison(ctx context.Context, fill Fill, c *Compariso
 	return nil
 }
 
-// FellBehind notes that this node has missed writes although it kept running. Its copies are incomplete until they have
-// been compared again.
-func (r *Repairer) FellBehind() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.filler.Update(r.config.Table())
-	r.filler.copies.resetAll()
-	r.fellBehind = true
-}
-
-// NodesBehind returns the nodes that are up, but have yet to receive writes that they missed. A node that was only late
-// with some answers is left out, as their replay takes just a moment.
-func (r *Repairer) NodesBehind() (nodes []ring.NodeID) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for node, q := range r.hints.queues {
-		if r.isUp(node) && (q.result.WasDown || !q.began.IsZero() && time.Since(q.began) > briefReplay) {
-			nodes = append(nodes, node)
-		}
-	}
-	return nodes
-}
-
 // OutOfSpace reports whether a copy stays incomplete because this node's disk has refused one of its values.
 func (r *Repairer) OutOfSpace() bool {
 	r.mu.Lock()
@@ -180,15 +155,6 @@ func (r *Repairer) OutOfSpace() bool {
 		}
 	}
 	return false
-}
-
-// Incomplete returns, in ascending order, the partitions that this node holds and whose local copies are not known to
-// be complete. It is cheap, does not block, and may be called before Run.
-func (r *Repairer) Incomplete() []int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.filler.Update(r.config.Table())
-	return r.filler.copies.incomplete()
 }
 
 // Complete reports whether this node's copies of a moving partition are complete. It also returns the epoch of the

@@ -31,6 +31,8 @@ type hintQueue struct {
 	inFlight int             // keys that are being replayed
 	tries    map[key.Key]int // by key: how many replay attempts have failed; see retryOrDrop
 	began    time.Time       // when the replay began
+	missedAt time.Time       // when the replica last missed a write
+	lostAt   time.Time       // when a hint was last dropped that the replica may need
 	result   ReplayResult    // the result so far
 
 	sampled   int       // hints at sampledAt
@@ -94,8 +96,8 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 // because the key was requeued. What happens after a failure depends on its cause:
 //
 //   - The replica cannot be reached: the hint stays.
-//   - The replica refused the update, the attempt timed out, or the key was overwritten meanwhile: the hint stays, for
-//     up to hintTriesMax attempts.
+//   - The replica refused the update, the attempt timed out, or the key or the ring has changed meanwhile: the hint
+//     stays, for up to hintTriesMax attempts.
 //   - Anything else: the hint is dropped, and a repair round will find the key. If the replay failed for lack of a
 //     quorum, the caller must still pause. Such a replay tried to settle the key with Paxos. That counts as a write, so
 //     each replica that missed it got a new hint. Without a pause, the new hints would be replayed at once and fail
@@ -107,7 +109,8 @@ func (h *hints) recordAttempt(node ring.NodeID, k key.Key, bytes int64, err erro
 		return false
 	case errors.Is(err, register.ErrUnreachable):
 		return h.requeue(node, k)
-	case errors.Is(err, errRefused), errors.Is(err, errSurveyExpired), errors.Is(err, errOverwritten), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, errRefused), errors.Is(err, errSurveyExpired), errors.Is(err, errOverwritten), errors.Is(err, errStaleEpoch),
+		errors.Is(err, context.DeadlineExceeded):
 		return h.retryOrDrop(node, k)
 	}
 	h.drop(node, k)

@@ -168,14 +168,15 @@ func (r *Repairer) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Missed records a hint: the given node missed a write to k. Other replicas may have accepted that write. Missed
-// returns quickly.
+// Missed records a hint: the given node, which may be this one, missed a write to k. Other replicas may have accepted
+// that write. Missed returns quickly.
 func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
-	if node == r.config.Node {
-		return // the local store's failure is reported elsewhere; a later round finds the missed write
-	}
 	r.mu.Lock()
 	kept := r.hints.add(node, k)
+	q := r.hints.queues[node]
+	if q.missedAt = time.Now(); !kept {
+		q.lostAt = q.missedAt
+	}
 	r.mu.Unlock()
 	if r.config.Events.Hinted != nil {
 		r.config.Events.Hinted(node, kept)

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
@@ -40,7 +42,7 @@ func (r *Repairer) claimReplays() (list []ring.NodeID) {
 		q.noteTrend(time.Now(), r.isUp(node))
 		switch {
 		case r.replaying[node]:
-		case r.config.Peer(node) == nil:
+		case r.replica(node) == nil:
 			delete(r.hints.queues, node) // the node is no longer a member
 		case r.isUp(node):
 			r.replaying[node] = true
@@ -78,7 +80,10 @@ func (r *Repairer) replayTo(ctx context.Context, node ring.NodeID) {
 		pause = slices.Contains(pauses, true)
 	}
 	r.mu.Lock()
-	q := r.hints.removeIfEmpty(node)
+	var q *hintQueue
+	if time.Since(r.hints.queues[node].lostAt) > health.BriefLag { // until then, heartbeats tell the node to compare
+		q = r.hints.removeIfEmpty(node)
+	}
 	r.mu.Unlock()
 	if q != nil && r.config.Events.HintsReplayed != nil {
 		q.result.Node, q.result.Took = node, time.Since(q.began)
@@ -100,7 +105,14 @@ func (r *Repairer) replayKey(ctx context.Context, node ring.NodeID, k key.Key) (
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.hints.recordAttempt(node, k, transferred, err)
+	q := r.hints.queues[node]
+	dropped := q.result.Failed
+	pause = r.hints.recordAttempt(node, k, transferred, err)
+	// A node whose disk refuses writes says so itself, and compares its copies once that ends.
+	if q.result.Failed > dropped && !errors.Is(err, register.ErrFull) && !errors.Is(err, register.ErrFailed) {
+		q.lostAt = time.Now()
+	}
+	return pause
 }
 
 // runKeyRepair waits for the rate limit, calls fn to repair one key, and reports the result to Events.

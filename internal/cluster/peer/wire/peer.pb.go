@@ -227,7 +227,8 @@ type Hello struct {
 	Policy  bool                   `protobuf:"varint,15,opt,name=policy,proto3" json:"policy,omitempty"`                  // the sender obeys the tokens and rules that a cluster holds
 	Known   *Heard                 `protobuf:"bytes,16,opt,name=known,proto3" json:"known,omitempty"`                     // what the sender knows of the receiver's progress; older releases leave it out
 	// The sender paces long values itself (Staging.paced, Wanted.limit), and an accept waits there for its upload.
-	Paced         bool `protobuf:"varint,17,opt,name=paced,proto3" json:"paced,omitempty"`
+	Paced         bool  `protobuf:"varint,17,opt,name=paced,proto3" json:"paced,omitempty"`
+	MemberSince   int64 `protobuf:"varint,18,opt,name=member_since,json=memberSince,proto3" json:"member_since,omitempty"` // when the sender founded or joined its cluster, in Unix milliseconds; 0 if unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -379,6 +380,13 @@ func (x *Hello) GetPaced() bool {
 		return x.Paced
 	}
 	return false
+}
+
+func (x *Hello) GetMemberSince() int64 {
+	if x != nil {
+		return x.MemberSince
+	}
+	return 0
 }
 
 // A Past tells how up to date a node's data directory was at startup (peer.Progress). A directory that is behind the
@@ -669,10 +677,11 @@ type State struct {
 	SlowSync    int64    `protobuf:"varint,18,opt,name=slow_sync,json=slowSync,proto3" json:"slow_sync,omitempty"`          // how long a sync takes there, in nanoseconds; 0 unless that is slow
 	Lossy       []uint32 `protobuf:"varint,19,rep,packed,name=lossy,proto3" json:"lossy,omitempty"`                         // the members that the node's large packets do not reach
 	// What names a half-broken node; see health.Report. The times are nanoseconds.
-	Paths         []*Path `protobuf:"bytes,20,rep,name=paths,proto3" json:"paths,omitempty"`
-	SyncTime      int64   `protobuf:"varint,21,opt,name=sync_time,json=syncTime,proto3" json:"sync_time,omitempty"`
-	Pause         int64   `protobuf:"varint,22,opt,name=pause,proto3" json:"pause,omitempty"`
-	RepairIdle    int64   `protobuf:"varint,23,opt,name=repair_idle,json=repairIdle,proto3" json:"repair_idle,omitempty"`
+	Paths         []*Path          `protobuf:"bytes,20,rep,name=paths,proto3" json:"paths,omitempty"`
+	SyncTime      int64            `protobuf:"varint,21,opt,name=sync_time,json=syncTime,proto3" json:"sync_time,omitempty"`
+	Pause         int64            `protobuf:"varint,22,opt,name=pause,proto3" json:"pause,omitempty"`
+	RepairIdle    int64            `protobuf:"varint,23,opt,name=repair_idle,json=repairIdle,proto3" json:"repair_idle,omitempty"`
+	Lags          map[uint32]int64 `protobuf:"bytes,24,rep,name=lags,proto3" json:"lags,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // see health.Report.Lags; in nanoseconds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -866,6 +875,13 @@ func (x *State) GetRepairIdle() int64 {
 		return x.RepairIdle
 	}
 	return 0
+}
+
+func (x *State) GetLags() map[uint32]int64 {
+	if x != nil {
+		return x.Lags
+	}
+	return nil
 }
 
 // A Path describes the node's link to one peer (health.Path).
@@ -3356,7 +3372,7 @@ var File_internal_cluster_peer_wire_peer_proto protoreflect.FileDescriptor
 
 const file_internal_cluster_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
-	"%internal/cluster/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xd3\x03\n" +
+	"%internal/cluster/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xf6\x03\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3375,7 +3391,8 @@ const file_internal_cluster_peer_wire_peer_proto_rawDesc = "" +
 	"\x06status\x18\x0e \x01(\bR\x06status\x12\x16\n" +
 	"\x06policy\x18\x0f \x01(\bR\x06policy\x12.\n" +
 	"\x05known\x18\x10 \x01(\v2\x18.estorajed.peer.v1.HeardR\x05known\x12\x14\n" +
-	"\x05paced\x18\x11 \x01(\bR\x05paced\"Z\n" +
+	"\x05paced\x18\x11 \x01(\bR\x05paced\x12!\n" +
+	"\fmember_since\x18\x12 \x01(\x03R\vmemberSince\"Z\n" +
 	"\x04Past\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04life\x18\x02 \x01(\tR\x04life\x12\x12\n" +
@@ -3393,7 +3410,7 @@ const file_internal_cluster_peer_wire_peer_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\funix_seconds\x18\x06 \x01(\x03R\vunixSeconds\x12\x14\n" +
-	"\x05began\x18\a \x01(\x06R\x05began\"\xe4\x04\n" +
+	"\x05began\x18\a \x01(\x06R\x05began\"\xd5\x05\n" +
 	"\x05State\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -3423,7 +3440,11 @@ const file_internal_cluster_peer_wire_peer_proto_rawDesc = "" +
 	"\tsync_time\x18\x15 \x01(\x03R\bsyncTime\x12\x14\n" +
 	"\x05pause\x18\x16 \x01(\x03R\x05pause\x12\x1f\n" +
 	"\vrepair_idle\x18\x17 \x01(\x03R\n" +
-	"repairIdle\"U\n" +
+	"repairIdle\x126\n" +
+	"\x04lags\x18\x18 \x03(\v2\".estorajed.peer.v1.State.LagsEntryR\x04lags\x1a7\n" +
+	"\tLagsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"U\n" +
 	"\x04Path\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\rR\x04node\x12\x1d\n" +
 	"\n" +
@@ -3715,7 +3736,7 @@ func file_internal_cluster_peer_wire_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_cluster_peer_wire_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_cluster_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_internal_cluster_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_internal_cluster_peer_wire_peer_proto_goTypes = []any{
 	(Kind)(0),           // 0: estorajed.peer.v1.Kind
 	(Fault_Code)(0),     // 1: estorajed.peer.v1.Fault.Code
@@ -3753,6 +3774,7 @@ var file_internal_cluster_peer_wire_peer_proto_goTypes = []any{
 	(*Wanted)(nil),      // 33: estorajed.peer.v1.Wanted
 	(*Given)(nil),       // 34: estorajed.peer.v1.Given
 	(*Fault)(nil),       // 35: estorajed.peer.v1.Fault
+	nil,                 // 36: estorajed.peer.v1.State.LagsEntry
 }
 var file_internal_cluster_peer_wire_peer_proto_depIdxs = []int32{
 	7,  // 0: estorajed.peer.v1.Hello.state:type_name -> estorajed.peer.v1.State
@@ -3760,54 +3782,55 @@ var file_internal_cluster_peer_wire_peer_proto_depIdxs = []int32{
 	6,  // 2: estorajed.peer.v1.Hello.known:type_name -> estorajed.peer.v1.Heard
 	6,  // 3: estorajed.peer.v1.Memory.nodes:type_name -> estorajed.peer.v1.Heard
 	8,  // 4: estorajed.peer.v1.State.paths:type_name -> estorajed.peer.v1.Path
-	7,  // 5: estorajed.peer.v1.Beat.state:type_name -> estorajed.peer.v1.State
-	12, // 6: estorajed.peer.v1.Batch.envelopes:type_name -> estorajed.peer.v1.Envelope
-	0,  // 7: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
-	23, // 8: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
-	25, // 9: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
-	29, // 10: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
-	24, // 11: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
-	28, // 12: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
-	27, // 13: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
-	35, // 14: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
-	16, // 15: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
-	17, // 16: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
-	19, // 17: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
-	20, // 18: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
-	14, // 19: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
-	15, // 20: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
-	13, // 21: estorajed.peer.v1.Envelope.feed:type_name -> estorajed.peer.v1.Feed
-	9,  // 22: estorajed.peer.v1.Envelope.steps:type_name -> estorajed.peer.v1.Step
-	18, // 23: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
-	21, // 24: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
-	22, // 25: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
-	22, // 26: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
-	26, // 27: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
-	26, // 28: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
-	35, // 29: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
-	22, // 30: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
-	31, // 31: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
-	29, // 32: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
-	35, // 33: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
-	28, // 34: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
-	35, // 35: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
-	1,  // 36: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
-	35, // 37: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
-	11, // 38: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
-	10, // 39: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
-	30, // 40: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
-	33, // 41: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
-	4,  // 42: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
-	11, // 43: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
-	10, // 44: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
-	32, // 45: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
-	34, // 46: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
-	5,  // 47: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
-	43, // [43:48] is the sub-list for method output_type
-	38, // [38:43] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	36, // 5: estorajed.peer.v1.State.lags:type_name -> estorajed.peer.v1.State.LagsEntry
+	7,  // 6: estorajed.peer.v1.Beat.state:type_name -> estorajed.peer.v1.State
+	12, // 7: estorajed.peer.v1.Batch.envelopes:type_name -> estorajed.peer.v1.Envelope
+	0,  // 8: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
+	23, // 9: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
+	25, // 10: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
+	29, // 11: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
+	24, // 12: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
+	28, // 13: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
+	27, // 14: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
+	35, // 15: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
+	16, // 16: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
+	17, // 17: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
+	19, // 18: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
+	20, // 19: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
+	14, // 20: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
+	15, // 21: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
+	13, // 22: estorajed.peer.v1.Envelope.feed:type_name -> estorajed.peer.v1.Feed
+	9,  // 23: estorajed.peer.v1.Envelope.steps:type_name -> estorajed.peer.v1.Step
+	18, // 24: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
+	21, // 25: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
+	22, // 26: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
+	22, // 27: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
+	26, // 28: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
+	26, // 29: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
+	35, // 30: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
+	22, // 31: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
+	31, // 32: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
+	29, // 33: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
+	35, // 34: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
+	28, // 35: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
+	35, // 36: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
+	1,  // 37: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
+	35, // 38: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
+	11, // 39: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
+	10, // 40: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
+	30, // 41: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
+	33, // 42: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
+	4,  // 43: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
+	11, // 44: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
+	10, // 45: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
+	32, // 46: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
+	34, // 47: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
+	5,  // 48: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
+	44, // [44:49] is the sub-list for method output_type
+	39, // [39:44] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_internal_cluster_peer_wire_peer_proto_init() }
@@ -3823,7 +3846,7 @@ func file_internal_cluster_peer_wire_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_cluster_peer_wire_peer_proto_rawDesc), len(file_internal_cluster_peer_wire_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
