@@ -91,9 +91,10 @@ type Config struct {
 	TLS       *tls.Config
 	PlainText bool // also accept plain HTTP on the TLS port
 
-	CutOff   func() string                                 // see apitypes.Result.CutOff; may be nil
-	Isolated func() string                                 // why a balancer should prefer other nodes, or ""; may be nil
-	Without  func(ctx context.Context, node string) string // see apitypes.Result.Without; may be nil
+	CutOff    func() string                                 // see apitypes.Result.CutOff; may be nil
+	Isolated  func() string                                 // why a balancer should prefer other nodes, or ""; may be nil
+	Unsettled func() string                                 // why an orchestrator must not go on yet, or ""; may be nil
+	Without   func(ctx context.Context, node string) string // see apitypes.Result.Without; may be nil
 
 	Tokens      *token.Tokens // clients' permissions; nil allows everything without a token
 	OpenMetrics bool          // leave /metrics open to clients without a token

@@ -22,7 +22,7 @@ func (x *exchange) health() error {
 }
 
 // ready answers the readiness check: 503 with the reason, or 200 with any problem. With ?strict, a node that is cut off
-// fails it too. Earlier releases ignore the query.
+// fails it too. With ?settled, so does one that has not settled since its start. Earlier releases ignore the query.
 func (x *exchange) ready() error {
 	if x.refuseUnready() {
 		return nil
@@ -30,6 +30,12 @@ func (x *exchange) ready() error {
 	if isolated := x.server.config.Isolated; isolated != nil && x.request.URL.Query().Has("strict") {
 		if why := isolated(); why != "" {
 			x.sendError(errorResponse{code: errcode.NotReady, text: "not ready: this node is cut off: " + why})
+			return nil
+		}
+	}
+	if unsettled := x.server.config.Unsettled; unsettled != nil && x.request.URL.Query().Has("settled") {
+		if why := unsettled(); why != "" {
+			x.sendError(errorResponse{code: errcode.NotReady, text: "not settled: " + why})
 			return nil
 		}
 	}

@@ -30,6 +30,7 @@ func commandGroups() []commandGroup {
 			{
 				name: "health", run: checkHealth, example: "health -host h2",
 				summary: "check whether a node is ready; exit code 0 or 1",
+				flags:   []config.Flag{{Name: "settled", Description: "also fail until the node has caught up since its start, has its vote, and is reached by its peers; asks each node of -url"}},
 			},
 			{
 				name: "status", run: status, example: "status -watch",

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
 // errNotMember means that this node's etcd stopped by itself. The likely cause is its removal from the etcd cluster.
@@ -54,6 +55,43 @@ func (c *Cluster) self() (Member, bool) {
 		return Member{}, false
 	}
 	return members[i], true
+}
+
+// AwaitedVote says why this node still waits for etcd after its start, or returns "". up has the members that run.
+func (c *Cluster) AwaitedVote(up []ring.NodeID) string {
+	view, intent, candidates := c.view(), c.Intent(), 0
+	for _, m := range view.Members {
+		if slices.Contains(up, m.Node) && !intent.Nodes[m.Name].Remove {
+			candidates++
+		}
+	}
+	self, _ := c.self()
+	return c.Status().awaitedVote(self, &view, oddAtMost(min(candidates, view.Settings.MaxVoters)))
+}
+
+// awaitedVote lets a node without a vote wait until etcd has the wanted voters, since it may be chosen next.
+func (s Status) awaitedVote(self Member, view *View, wanted int) string {
+	if !s.Connected || !s.HasLeader {
+		if !s.Starting && !self.Votes() && len(view.voters()) >= wanted {
+			return "" // the outage is not this node's
+		}
+		return "this node does not reach a leader of etcd"
+	}
+	seated := 0
+	for _, v := range s.Voters {
+		switch id := memberID(v.id); {
+		case id == self.VoterID && v.Healthy:
+			return ""
+		case id == self.VoterID:
+			return "this node's etcd is not healthy"
+		case slices.ContainsFunc(view.Members, func(m Member) bool { return m.VoterID == id }):
+			seated++
+		}
+	}
+	if wanted = max(wanted, len(s.Voters)); seated < wanted && len(s.OldReleases) == 0 {
+		return fmt.Sprintf("this node has no vote yet, and etcd has only %d of %d voters", seated, wanted)
+	}
+	return ""
 }
 
 // followAutopilot carries out the decisions of the autopilot (autopilot.go), which chooses the voters. It starts this

@@ -86,7 +86,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
 		Status:   func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
 		StatusOf: n.statusOf, Policy: n.policy, Inviter: n.newInviter(),
-		Restoring: n.policy.Restoring, Record: n.record, Without: gates{n}.without,
+		Restoring: n.policy.Restoring, Record: n.record, Without: gates{n}.without, Unsettled: func() string { return *n.unsettled.Load() },
 		Admit: n.admit, Top: n.top, TokenUses: n.tokenUses, BugReport: n.bugReport,
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
@@ -71,3 +73,35 @@ func (g gates) without(ctx context.Context, name string) string {
 	}
 	return apitypes.CompleteWithout
 }
+
+// settle keeps Node.unsettled up to date until the node has settled. Later faults do not undo that: an orchestrator
+// would take all nodes out of service whenever they compare their copies.
+func (g gates) settle(ctx context.Context) error {
+	for range sleep.Every(ctx, peer.HeartbeatInterval) {
+		reason := g.whyUnsettled(ctx)
+		if g.unsettled.Store(&reason); reason == "" {
+			break
+		}
+	}
+	return nil
+}
+
+func (g gates) whyUnsettled(ctx context.Context) string {
+	view, facts := g.facts(ctx)
+	a := health.Arrival{Node: g.identity.Node, Vote: g.cluster.AwaitedVote(slices.Collect(maps.Keys(facts.Reports)))}
+	for node, name := range view.Names {
+		if name == g.identity.Name {
+			a.Predecessors = append(a.Predecessors, node)
+		}
+	}
+	moves := g.parts.Load().rebalancer.Status()
+	if moves.Decider == 0 && g.cluster.Status().Connected {
+		return justStarted // no plan is made yet
+	}
+	if a.Plan = moves.Plan; len(moves.Moves) == 0 {
+		a.Stalled = moves.WaitReason
+	}
+	return facts.Unsettled(a)
+}
+
+const justStarted = "this node has only just started"

@@ -20,6 +20,7 @@
 //
 // commands.go carries out the operator's commands. condition.go and verdict.go gather the facts that package health
 // judges, and status.go answers /_cluster_status. overview.go adds the other nodes' statuses, for the page.
+// gates.go says when nodes may be stopped or replaced.
 // faults.go looks for half-broken nodes. usage.go and bugreport.go ask all nodes, through gather.go. policy.go
 // connects package access, which keeps the tokens and rules that the cluster holds.
 package node
@@ -146,6 +147,7 @@ type Node struct {
 	startupWaitDone chan struct{}                // once closed, requests fail instead of waiting for peersReady
 	endStartupWait  func()                       // closes n.startupWaitDone; idempotent
 	refusal         atomic.Pointer[string]       // why requests are refused; set while the data may be outdated or lost
+	unsettled       atomic.Pointer[string]       // see gates.settle
 	haltCtx         context.Context              // ends, with a cause, when the node must stop serving
 	halt            context.CancelCauseFunc
 	tables          tableState
@@ -168,6 +170,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	n := &Node{config: c, logger: c.Logger, disk: hang.New(), peersReady: make(chan struct{}), startupWaitDone: make(chan struct{})}
 	n.endStartupWait = sync.OnceFunc(func() { close(n.startupWaitDone) })
 	n.phase.Store(health.Starting)
+	n.unsettled.Store(new(justStarted))
 	n.SetRepairRate(c.RepairRate)
 	n.haltCtx, n.halt = context.WithCancelCause(context.Background())
 	defer func() {

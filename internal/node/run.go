@@ -118,7 +118,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	if n.config.Serving != nil {
 		n.config.Serving()
 	}
-	t.repair = t.launch(taskCtx, p.repair.Run, n.chain.Expirer.Run, n.chain.Ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks, n.watchFaults, n.watchPauses, n.runHistory)
+	t.repair = t.launch(taskCtx, p.repair.Run, n.chain.Expirer.Run, n.chain.Ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks, n.watchFaults, n.watchPauses, n.runHistory, gates{n}.settle)
 	return nil
 }
 

@@ -18,6 +18,11 @@ func (c Client) Ready(ctx context.Context) (apitypes.Result, error) {
 	return c.result(ctx, Request{Path: "/_ready"})
 }
 
+// Settled is like Ready, but also fails until the node has settled after its start.
+func (c Client) Settled(ctx context.Context) (apitypes.Result, error) {
+	return c.result(ctx, Request{Path: "/_ready", Query: url.Values{"settled": {""}}})
+}
+
 // Date returns the time by the server's clock, or zero if it tells none.
 func (c Client) Date(ctx context.Context) (time.Time, error) {
 	resp, err := c.Do(ctx, Request{Method: http.MethodHead, Path: "/_health"})
