@@ -40,6 +40,13 @@ const StageTTL = 2 * time.Minute
 // WriteTimeMax is the longest time for which a coordinator waits for the answers to an accept.
 const WriteTimeMax = 12 * time.Second
 
+// TransferTimeMax is how long a replica may go on with a message whose long value it has yet to get. It is only a last
+// resort: many values may share a slow link, and a transfer that stalls ends by itself.
+func TransferTimeMax(length int64) time.Duration {
+	const slowestRate = 32 << 10 // bytes a second
+	return 10*time.Minute + time.Duration(length/slowestRate)*time.Second
+}
+
 // A HistoryEntry identifies an earlier state of a key by its version and by the operation that wrote it.
 type HistoryEntry struct {
 	Version   Stamp

@@ -138,10 +138,6 @@ func (c *Coordinator) lifetimeOf(m *register.Message) (limit time.Duration, life
 	if m.Phase != register.Accept || m.Record.Value.Length <= register.InlineMax {
 		return c.timeout, nil, func() {}
 	}
-	limit = trailingTimeout
-	if len(m.Sources) > 0 { // the replica fetches the value, and waits for no upload
-		limit = register.WriteTimeMax
-	}
 	lifetime, end = context.WithCancel(c.stopping)
-	return limit, lifetime, end
+	return register.TransferTimeMax(m.Record.Value.Length), lifetime, end
 }

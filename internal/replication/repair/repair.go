@@ -66,7 +66,6 @@ const (
 
 	requestTimeout = 10 * time.Second       // timeout of one request to another node
 	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair
-	slowestCopy    = 32 << 10               // bytes a second; the copy of a long value gets this much more time
 	pollInterval   = 250 * time.Millisecond // polling interval of the background loops
 )
 

@@ -39,7 +39,7 @@ func (r *Repairer) repairCopy(ctx context.Context, k key.Key, node, askLast ring
 func (r *Repairer) stepCopy(ctx context.Context, k key.Key, c *CopyRepair, step CopyStep) {
 	timeout := stepTimeout
 	if step == SendUpdate && c.reserved > register.InlineMax {
-		timeout += time.Duration(c.reserved/slowestCopy) * time.Second
+		timeout = register.TransferTimeMax(c.reserved)
 	}
 	stepCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

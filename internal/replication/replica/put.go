@@ -77,6 +77,12 @@ func unwrapUnknown(err error) error {
 func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request, noBytesErr error) error {
 	ctx, done := r.uploads.interruptible(ctx, k, true)
 	defer done()
+	if m := &q.Message; m.Phase == register.Accept && m.Record.Value.Length > register.InlineMax && len(m.Sources) > 0 {
+		if err := r.admitFetch(ctx); err != nil {
+			return &register.NotWrittenError{Cause: err}
+		}
+		defer r.fetches.Release(1)
+	}
 	rec, err := *q.Message.Record, noBytesErr
 	for _, from := range r.nearestFirst(q.Message.Sources) {
 		if from == r.node {
@@ -101,6 +107,17 @@ func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request
 		return err
 	}
 	return &register.NotWrittenError{Cause: err}
+}
+
+// fetchesMax limits the long values that accepts fetch at once. Each reader of a missing value causes such an accept. If
+// all shared a slow link, none would finish before the last. Repair limits its own updates.
+const fetchesMax = 4
+
+// admitFetch waits for a place among the fetches, but no longer than a coordinator waits for the answer.
+func (r *Replica) admitFetch(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, register.WriteTimeMax)
+	defer cancel()
+	return r.fetches.Acquire(ctx, 1)
 }
 
 func (r *Replica) nearestFirst(nodes []ring.NodeID) []ring.NodeID {

@@ -29,6 +29,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
@@ -66,6 +68,7 @@ type Replica struct {
 	disk         *hang.Detector
 	events       Events
 	uploads      uploads
+	fetches      *semaphore.Weighted // see fetchesMax
 
 	active       atomic.Bool               // a request has arrived since Run last raised the ceiling; if false, Run does not raise it
 	ceilingSem   chan struct{}             // held by the goroutine that raises the ceiling; capacity 1
@@ -105,6 +108,7 @@ func New(c Config) *Replica {
 		distance:     c.Distance,
 		disk:         c.Disk,
 		uploads:      uploads{ended: map[register.Stamp]chan struct{}{}, waiting: map[key.Key]func(bool){}},
+		fetches:      semaphore.NewWeighted(fetchesMax),
 		wall:         wallClock{system: c.WallClock},
 		events:       c.Events,
 		slowPeer:     make(chan struct{}, 1),
