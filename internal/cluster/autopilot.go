@@ -21,7 +21,7 @@ import (
 // on the node that is the etcd leader, and makes one change at a time. A new voter starts as a learner (a non-voting
 // etcd member), and is promoted once it has caught up. The autopilot removes a voter if its node has left the cluster
 // or is leaving. It also removes a voter that has been down for longer than voterGoneAfter, if another node can vote
-// instead.
+// instead, or if it was drained and votersKept remain.
 //
 // Each node's registration records whether the node is a voter (Member.VoterID). The choice of voters depends only on
 // etcd's state, so a new leader continues the work of the old one.
@@ -29,6 +29,7 @@ import (
 const (
 	autopilotInterval = 2 * time.Second
 	voterGoneAfter    = time.Minute
+	votersKept        = 3                // fewer survive no failure
 	learnerTimeout    = time.Minute      // time for a learner to start and catch up; then another node is tried
 	learnerRetryDelay = 10 * time.Minute // delay before a failed learner is tried again
 )
@@ -52,6 +53,7 @@ type electorate struct {
 	maxVoters      int      // maximum number of voters
 	twoNodeCluster bool     // the cluster began with two nodes and may keep two voters; others need an odd number
 	leaving        func(Member) bool
+	drained        func(Member) bool
 	ready          func(Member) bool     // the node is up and eligible to become a voter
 	recentlyReady  func(Member) bool     // the node is eligible, and was last seen alive at most voterGoneAfter ago
 	up             func(*pb.Member) bool // the etcd member is healthy
@@ -95,7 +97,9 @@ func (e *electorate) next() voterChange {
 		missing = 2
 	}
 	for _, v := range down {
-		if e.leaving(*e.owner(v)) || e.gone(v) && len(spares) > 0 {
+		m := *e.owner(v)
+		dispensable := len(spares) > 0 || e.drained(m) && len(voters) > votersKept
+		if e.leaving(m) || e.gone(v) && dispensable {
 			return voterChange{remove: e.pickRemoval([]*pb.Member{v}, voters)}
 		}
 	}
@@ -305,6 +309,7 @@ func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, snap ke
 	return &electorate{
 		etcd: list.Members, nodes: view.Members, maxVoters: view.Settings.MaxVoters, twoNodeCluster: len(founders) == 2, up: up,
 		leaving:       func(m Member) bool { return intent.Nodes[m.Name].Remove },
+		drained:       intent.IsDraining,
 		ready:         func(m Member) bool { return eligible(m) && alive[m.Name] },
 		recentlyReady: func(m Member) bool { return eligible(m) && now.Sub(p.lastAlive[m.Node]) <= voterGoneAfter },
 		gone:          func(v *pb.Member) bool { return now.Sub(p.lastHealthy[v.ID]) > voterGoneAfter },

@@ -16,6 +16,7 @@ type fakeCluster struct {
 	electorate
 	lastID       uint64 // the etcd member ID that was assigned last
 	down         map[ring.NodeID]bool
+	drainedNodes []ring.NodeID
 	leavingNodes map[ring.NodeID]bool // nodes that are leaving the cluster
 }
 
@@ -24,7 +25,8 @@ func newFakeCluster(founders, maxVoters int) *fakeCluster {
 	alive := func(m Member) bool { return !c.down[m.Node] }
 	c.electorate = electorate{
 		maxVoters: maxVoters, twoNodeCluster: founders == 2, leaving: func(m Member) bool { return c.leavingNodes[m.Node] },
-		ready: alive, recentlyReady: alive, up: func(v *pb.Member) bool { return alive(*c.owner(v)) }, gone: func(v *pb.Member) bool { return !alive(*c.owner(v)) },
+		drained: func(m Member) bool { return slices.Contains(c.drainedNodes, m.Node) },
+		ready:   alive, recentlyReady: alive, up: func(v *pb.Member) bool { return alive(*c.owner(v)) }, gone: func(v *pb.Member) bool { return !alive(*c.owner(v)) },
 	}
 	for range founders {
 		c.join()
@@ -43,6 +45,12 @@ func newFakeCluster(founders, maxVoters int) *fakeCluster {
 func (c *fakeCluster) join() {
 	id := ring.NodeID(len(c.nodes) + 1)
 	c.nodes = append(c.nodes, Member{Node: id, Name: fmt.Sprint("node_", uint32(id)), VoterID: noVote, EtcdPeerPort: 1})
+}
+
+func (c *fakeCluster) drainAndStop(nodes ...ring.NodeID) {
+	for _, node := range nodes {
+		c.drainedNodes, c.down[node] = append(c.drainedNodes, node), true
+	}
 }
 
 func (c *fakeCluster) addLearner(m *Member) {
@@ -118,6 +126,10 @@ func TestVotersFollowTheNodes(t *testing.T) {
 		{"a third node joins two founders", 2, func(c *fakeCluster) { c.join() }, []ring.NodeID{1, 2, 3}},
 		{"one of three is down", 3, func(c *fakeCluster) { c.down[3] = true }, []ring.NodeID{1, 2, 3}},
 		{"a fourth node replaces a voter that is down", 3, func(c *fakeCluster) { c.join(); c.down[2] = true }, []ring.NodeID{1, 3, 4}},
+		{"two of five are drained and stay away", 5, func(c *fakeCluster) { c.drainAndStop(4, 5) }, []ring.NodeID{1, 2, 3}},
+		{"one of five is drained and stays away", 5, func(c *fakeCluster) { c.drainAndStop(1) }, []ring.NodeID{2, 3, 4}},
+		{"one of three is drained and stays away", 3, func(c *fakeCluster) { c.drainAndStop(3) }, []ring.NodeID{1, 2, 3}},
+		{"a drained node runs", 5, func(c *fakeCluster) { c.drainedNodes = []ring.NodeID{5} }, []ring.NodeID{1, 2, 3, 4, 5}},
 		{"one of three leaves", 3, func(c *fakeCluster) { c.leavingNodes[1] = true }, []ring.NodeID{2}},
 		{"one of four leaves", 3, func(c *fakeCluster) { c.join(); c.leavingNodes[1] = true }, []ring.NodeID{2, 3, 4}},
 		{"one of four is down and leaves", 3, func(c *fakeCluster) { c.join(); c.down[3], c.leavingNodes[3] = true, true }, []ring.NodeID{1, 2, 4}},
