@@ -222,6 +222,13 @@ func (c *Cluster) Knows(node ring.NodeID) bool {
 	return slices.Contains(v.Expelled, node) || slices.ContainsFunc(v.Members, func(m Member) bool { return m.Node == node })
 }
 
+// FoundedAlone reports whether this node is the only member that its cluster has ever had, and no backup was recovered
+// into it. A node that has lost its disk can found such a cluster by accident.
+func (c *Cluster) FoundedAlone() bool {
+	v := c.view()
+	return len(v.Members)+len(v.Expelled) == 1 && v.Upkeep.RestoredFrom == ""
+}
+
 // Waiting describes in one line what Form is waiting for. It returns "" if Form is not waiting.
 func (c *Cluster) Waiting() string {
 	c.mu.Lock()

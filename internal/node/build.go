@@ -151,7 +151,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 	p.peers = peer.New(peer.Config{
 		// This node.
 		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version,
-		Start: n.identity.Start, IncarnationID: n.identity.IncarnationID,
+		Start: n.identity.Start, IncarnationID: n.identity.IncarnationID, MemberSince: n.identity.MemberSince,
 		Local: o.Local(localHandler{p.replica, p.coord, n}), Feed: p.feed.After, Describe: n.describe,
 		// The other nodes.
 		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, Inspect: n.inspect, OnPeerState: n.onPeerState,
@@ -160,7 +160,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn, Policy: n.policy,
 		// Detecting a data directory that is outdated, or that belongs to another cluster.
 		InitialProgress: p.progressAtStart, Known: peerProgress, LSN: p.store.LSN, WaitForBegin: true,
-		OnOutdated: n.onRollbackReported, OnBehind: n.haltAsOlderCopy, OnStranger: n.onStranger, OnWrongCluster: n.onForeignClaim,
+		OnOutdated: n.onRollbackReported, OnBehind: n.haltAsOlderCopy, OnStranger: n.onStranger, OnForeignCall: n.onForeignCall,
 		// Telemetry.
 		Events: p.notePeerLoss(o.PeerEvents()), Inject: o.Inject, Extract: o.Extract,
 	})

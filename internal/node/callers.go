@@ -2,11 +2,9 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/replication/rollback"
@@ -45,23 +43,4 @@ func (n *Node) awaitStranger(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// onForeignClaim is called when another cluster considers this node a member. It stops this node if the node is alone
-// in its own cluster and holds no keys or tombstones. Most likely the node lost its disk and was restarted with its
-// usual flags. If it kept running, it would serve an empty store.
-func (n *Node) onForeignClaim(reporter string) {
-	view, parts := n.view.Load(), n.parts.Load()
-	if view == nil || parts == nil || len(view.Members) > 1 {
-		return
-	}
-	if status := parts.store.Status(); status.Keys+status.Tombstones > 0 {
-		return
-	}
-	msg := fmt.Sprintf(
-		"this node (%s) is an empty single-node cluster, but node %.64q of another cluster considers it a member: if this node has lost its disk, start it with -add, an empty directory, and %.64q in -initialCluster; "+
-			"if this node should start a new cluster, remove it from the other cluster first", n.identity.Name, reporter, reporter,
-	)
-	n.refusal.Store(&msg)
-	n.halt(&cluster.RefusalError{Reason: msg})
 }

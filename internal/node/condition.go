@@ -46,6 +46,9 @@ func (n *Node) Condition() string {
 // fitness gathers the facts of this node, and has them judged.
 func (n *Node) fitness() health.Fitness {
 	f := health.Facts{Phase: n.phase.Load().(health.State)}
+	if f.Phase == health.Serving && !n.serving() {
+		f.Phase = health.Starting // it waits for the operator
+	}
 	if f.Phase == health.Starting {
 		f.Waiting = n.waitReason()
 	}

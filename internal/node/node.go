@@ -73,6 +73,7 @@ type Config struct {
 	InitialCluster []cluster.Initial // nil for a single-node cluster
 	Add            bool              // on the first start, join the existing cluster that InitialCluster names
 	Auto           *cluster.Auto     // with -secret, and without -add; else nil
+	SoleSeed       string            // with -secret, the only node that -initialCluster lists; else ""
 	Zone           string            // may be ""
 	Weight         float64
 	DrainDelay     time.Duration // time between reporting "not ready" and closing the listener
@@ -156,6 +157,7 @@ type Node struct {
 	usageCache      shared[usageSamples]
 	faultState      faultState
 	fullDetector    fullDetector
+	foreign         foreignState
 	largest         atomic.Pointer[[]apitypes.Folder] // nil unless the disk is full
 	removed         atomic.Bool                       // etcd has confirmed that the cluster no longer needs this node
 	removalReported atomic.Bool                       // another node has said that this one was removed
@@ -172,6 +174,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	n.phase.Store(health.Starting)
 	n.unsettled.Store(new(justStarted))
 	n.SetRepairRate(c.RepairRate)
+	n.foreign.fenced, n.foreign.fence = context.WithCancel(context.Background())
 	n.haltCtx, n.halt = context.WithCancelCause(context.Background())
 	defer func() {
 		if err != nil {

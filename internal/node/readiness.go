@@ -49,7 +49,7 @@ func (r readiness) awaitReady(ctx context.Context) (*parts, error) {
 	}
 	select {
 	case <-r.peersReady:
-		return parts, nil
+		return r.awaitReady(ctx) // a refusal may have come meanwhile
 	case <-r.startupWaitDone:
 		return nil, r.notReadyError()
 	case <-ctx.Done():

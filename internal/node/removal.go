@@ -16,7 +16,13 @@ const (
 
 // runCluster follows etcd, and notes if that ends with this node's removal.
 func (n *Node) runCluster(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(n.foreign.fenced, cancel)()
 	err := n.cluster.Run(ctx)
+	if n.foreign.fenced.Err() != nil {
+		n.stopCluster() // or else empty nodes would join it
+	}
 	if refusal, ok := errors.AsType[*cluster.RefusalError](err); ok && refusal.Spent {
 		n.removed.Store(true)
 		n.removalReported.Store(true) // it is no news when a peer says so

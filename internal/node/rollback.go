@@ -88,7 +88,7 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 	if refusal, ok := errors.AsType[*cluster.RefusalError](err); ok && refusal.Removed && !refusal.Spent && n.config.CAFolder != "" {
 		return nil, n.confirmRemoval(ctx, err)
 	}
-	if err == nil {
+	if err == nil && len(n.view.Load().Members) > 1 { // a node that is alone has its refusal from a caller
 		n.refusal.Store(nil)
 	}
 	return nil, err
@@ -199,13 +199,14 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *rollback.Prob
 			reason := "its port is open, but it does not answer yet"
 			if dialErr != nil {
 				reason = address + ": " + cluster.ExplainUnreachable(dialErr)
+			} else if errors.Is(err, peer.ErrForeign) {
+				reason = address + ": the node there is in a different cluster: check that both have their own data directories mounted"
 			} else if err != nil && !starting && m.TLS && n.config.Network == nil && security.SpeaksTLS(ctx, address) {
 				reason = address + ": " + security.ErrSpeaksTLS.Error()
 			} else if err != nil && !starting && n.config.Network != nil && n.config.Network.Distrusts(ctx, address) {
 				reason = address + ": its certificate is from another CA: it is in another cluster, or this node has missed a change of the CA"
 			}
 			s.Reason.Store(&reason)
-			host, _, _ := net.SplitHostPort(address)
 			switch {
 			case err == nil:
 				return n.checkProgress(m.Name, progress)
@@ -219,8 +220,6 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *rollback.Prob
 				if time.Since(witnessSince) > cloneTimeout {
 					return n.cloneError(m.Name + " is connected to it")
 				}
-			case errors.Is(err, peer.ErrForeign) && slices.ContainsFunc(n.config.InitialCluster, func(i cluster.Initial) bool { return i.Name == m.Name && i.Host == host }):
-				return n.wrongClusterError(m, address)
 			}
 		}
 		s.PortOpen.Store(starting)
@@ -229,13 +228,6 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *rollback.Prob
 			return err
 		}
 	}
-}
-
-func (n *Node) wrongClusterError(m cluster.Member, address string) error {
-	return n.config.Directory.Errorf(
-		"belongs to cluster %s, but -initialCluster names %s, and the node at %s is in a different cluster: restore this node's directory from that other cluster, or use an empty directory if the node is new",
-		n.identity.Cluster, m.Name, address,
-	)
 }
 
 // checkProgress checks the directory's progress against the progress that a peer remembers.

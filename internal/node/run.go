@@ -104,7 +104,8 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	for n.awaitStranger(ctx) != nil && ctx.Err() == nil {
 	}
 	n.policy.CatchUp(ctx)
-	if n.haltCtx.Err() != nil {
+	if n.haltCtx.Err() != nil || n.foreign.fenced.Err() != nil {
+		n.endStartupWait()
 		return nil // the node must not serve; closing n.peersReady would let waiting client requests through
 	}
 	n.beginHistory()

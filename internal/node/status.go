@@ -152,7 +152,7 @@ func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 		setCounts(&s, v.Assessment)
 		s.Faults, s.Survives = append(s.Faults, v.Faults...), v.Survives(s.Etcd.Voters)
 		s.Verdict, s.Outlook, s.Etcd.Problem = v.String(), v.Outlook(movesOf(moves)), n.nodeProblem(v.Served())
-		s.Verdict = health.Join(s.Verdict, n.longValuesProblem())
+		s.Verdict, s.Warnings = health.Join(s.Verdict, n.longValuesProblem()), n.foreignWarnings(view)
 		if s.Restoring {
 			s.Verdict = "No keys are served yet: " + n.restoreProblem()
 		}

@@ -59,11 +59,11 @@ func isMember(view *cluster.View, node ring.NodeID) bool {
 	return slices.ContainsFunc(view.Members, func(m cluster.Member) bool { return m.Node == node })
 }
 
-// serving reports whether the node has passed its startup. Until then, it serves no key.
+// serving reports whether the node has passed its startup, and has had no reason since to refuse all keys.
 func (n *Node) serving() bool {
 	select {
 	case <-n.peersReady:
-		return true
+		return n.refusal.Load() == nil
 	default:
 		return false
 	}

@@ -165,7 +165,7 @@ func (p *Peer) setSession(s *session) {
 // recordConnectError records why a connection attempt failed.
 func (p *Peer) recordConnectError(err error) {
 	st := *p.link.Load()
-	st.cause = stripGRPC(err)
+	st.cause, st.foreign = stripGRPC(err), status.Code(err) == codes.PermissionDenied
 	p.link.Store(&st)
 	if onFailed := p.peers.config.Events.Failed; onFailed != nil {
 		onFailed(p.node, st.cause)

@@ -67,7 +67,8 @@ func (p *Peers) handshake(to ring.NodeID, wantStart uint64) *wire.Hello {
 	return &wire.Hello{
 		Known: known.encode(), Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
 		Release: p.config.Version, To: uint32(to), ToStart: wantStart, Life: p.config.IncarnationID, Lineage: true, Scan: true, Status: true, Policy: true, Paced: true,
-		Past: &wire.Past{Start: p.config.InitialProgress.Start, Life: p.config.InitialProgress.IncarnationID, Mark: p.config.InitialProgress.LSN, Epoch: p.config.InitialProgress.Epoch},
+		MemberSince: p.config.MemberSince,
+		Past:        &wire.Past{Start: p.config.InitialProgress.Start, Life: p.config.InitialProgress.IncarnationID, Mark: p.config.InitialProgress.LSN, Epoch: p.config.InitialProgress.Epoch},
 	}
 }
 
@@ -95,6 +96,13 @@ func decodeHandshake(header metadata.MD) (*wire.Hello, error) {
 	return h, nil
 }
 
+// A ForeignCall comes from a node of another cluster, which expects one of its members at this node's address.
+type ForeignCall struct {
+	Name        string
+	MemberSince int64 // when the caller founded or joined its cluster, in Unix milliseconds; 0 if that was before 0.7
+	SameNumber  bool  // the expected member has this node's number
+}
+
 // heed tells this node what a caller's Hello says about it. The caller need not be known: an older copy of a data
 // directory lacks the members that have joined since.
 func (p *Peers) heed(h *wire.Hello) {
@@ -103,8 +111,8 @@ func (p *Peers) heed(h *wire.Hello) {
 	switch {
 	case h.GetVersion() != Version:
 	case h.GetCluster() != c.Cluster:
-		if isForMe && c.OnWrongCluster != nil {
-			c.OnWrongCluster(name)
+		if c.OnForeignCall != nil {
+			c.OnForeignCall(ForeignCall{Name: name, MemberSince: h.GetMemberSince(), SameNumber: isForMe})
 		}
 	case sender != c.Node && (c.Expelled == nil || !c.Expelled(sender)):
 		running := Progress{Start: c.Start, IncarnationID: c.IncarnationID, LSN: p.lsn()}

@@ -102,6 +102,7 @@ type Config struct {
 	Version         string          // software version of this node, sent to the peers
 	Start           uint64          // incarnation number: grows with each start of the node
 	IncarnationID   string          // random ID of this incarnation; only tests may leave it empty
+	MemberSince     int64           // see ForeignCall; may be 0
 	InitialProgress Progress        // progress of this node's data directory at startup
 	Known           []KnownProgress // what Peers.Known returned before this node restarted
 	WaitForBegin    bool            // if set, the server serves only Recall requests before Begin is called
@@ -142,9 +143,8 @@ type Config struct {
 	// OnStranger is called when a node of this cluster calls that was never a member, also before Begin. May be nil.
 	OnStranger func(sender ring.NodeID, name string)
 	Events     Events
-	// OnWrongCluster is called when a node of another cluster mistakes this node for a member of that cluster. It
-	// receives the other node's name. May be nil.
-	OnWrongCluster func(sender string)
+	// OnForeignCall is called when a node of another cluster calls, also before Begin. May be nil.
+	OnForeignCall func(ForeignCall)
 	// Announcement returns what this node knows about new addresses. Both ends of a Recall send it, and pass the other
 	// end's to OnAnnouncement. Both may be nil.
 	Announcement   func() []byte
@@ -271,6 +271,7 @@ type Status struct {
 	Streams int           // long values in transfer
 	Since   time.Time     // when Up last changed
 	Lossy   bool          // large packets are lost, in either direction
+	Foreign bool          // a node of another cluster answers at the peer's address
 	Report  health.Report // all that the peer last said of itself; zero while it is down
 }
 
@@ -307,6 +308,7 @@ type linkState struct {
 	session *session // nil while the peer is down
 	since   time.Time
 	cause   error  // why the peer is down
+	foreign bool   // see Status.Foreign
 	start   uint64 // the peer's incarnation number in the current or last session
 	epoch   uint64 // ring epoch that the peer last reported; set only while the peer is down
 }
@@ -359,7 +361,7 @@ func (p *Peer) name() string { return p.peers.nameOf(p.node) }
 
 func (p *Peer) status() Status {
 	st := p.link.Load()
-	s := Status{Node: p.node, Since: st.since, Epoch: st.epoch, Lossy: p.Link().Lossy}
+	s := Status{Node: p.node, Since: st.since, Epoch: st.epoch, Lossy: p.Link().Lossy, Foreign: st.foreign}
 	if sess := st.session; sess != nil {
 		state := sess.state()
 		s.Up, s.Ready, s.Epoch, s.RTT = true, state.Ready, state.Epoch, time.Duration(sess.rtt.Load())

@@ -22,7 +22,8 @@ type Status struct {
 	Outlook     string `json:"outlook,omitempty"`   // when the missing copies will be back
 	ZoneRisk    string `json:"zone_risk,omitempty"` // set if the loss of one zone would stop keys from being served
 
-	Faults []health.Fault `json:"faults"` // the half-broken nodes; nil in releases before 0.6
+	Faults   []health.Fault `json:"faults"`             // the half-broken nodes; nil in releases before 0.6
+	Warnings []string       `json:"warnings,omitempty"` // about other clusters; whole sentences, with what to do
 
 	Waiting   string     `json:"waiting,omitempty"`
 	Members   []Member   `json:"members"`

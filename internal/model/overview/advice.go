@@ -49,7 +49,7 @@ func advise(o *Cluster, s Sources) (advice []apitypes.Advice, severity string) {
 	switch {
 	case o.Unavailable+o.ReadOnly+o.Damaged > 0 || o.Restoring:
 		severity = apitypes.SeverityOutage
-	case len(a.list) > 0 || o.Etcd.Problem != "" || slices.ContainsFunc(o.Members, func(m Member) bool { return !m.Ready }):
+	case len(a.list)+len(o.Warnings) > 0 || o.Etcd.Problem != "" || slices.ContainsFunc(o.Members, func(m Member) bool { return !m.Ready }):
 		severity = apitypes.SeverityWarning
 	default:
 		severity = apitypes.SeverityOK

@@ -66,6 +66,7 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 		if o.Faults == nil && status.Faults != nil { // an older release has been asked
 			o.Faults, o.Survives = status.Faults, min(o.Survives, status.Survives)
 		}
+		o.Warnings = slices.Compact(slices.Sorted(slices.Values(slices.Concat(o.Warnings, status.Warnings))))
 		o.Upkeep = cmp.Or(o.Upkeep, status.Upkeep) // an older release may have been asked
 		o.etcdFailures[status.Node], o.hasLeader = status.Etcd.Failure, o.hasLeader || status.Etcd.HasLeader
 		if status.Policy != 0 && (status.Own.Rules != "" || cmp.Or(status.Own.Tokens, apitypes.NoTokens) != apitypes.NoTokens) {

@@ -34,6 +34,9 @@ func (o *Cluster) Summary() []string {
 			lines = append(lines, label+problem+".")
 		}
 	}
+	for _, warning := range o.Warnings {
+		lines = append(lines, "Warning: "+warning)
+	}
 	lines = append(lines, o.fullDisks()...)
 	for _, m := range o.Members {
 		if m.GaveBack {

@@ -23,6 +23,21 @@ func (c *Config) applySecret() {
 	}
 }
 
+// SoleSeed returns the only node that the list of a node with -secret names, or "". That node has nobody to ask.
+func (c Config) SoleSeed() string {
+	listed := c.InitialCluster
+	if c.Unlisted {
+		listed = listed[:len(listed)-1]
+	}
+	switch {
+	case c.Secret == "" || len(listed) > 1:
+		return ""
+	case len(listed) == 0:
+		return c.Name
+	}
+	return listed[0].Name
+}
+
 // checkSecret refuses the settings that -secret would silently override.
 func (c Config) checkSecret() error {
 	if c.Secret == "" {

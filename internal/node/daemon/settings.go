@@ -32,7 +32,7 @@ func nodeConfig(c config.Config, version string) node.Config {
 		Host:           c.Host, Bind: c.Bind, Port: c.Port, PeerPort: c.PeerPort, AdminPort: c.AdminPort,
 		EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort, CheckDatabase: checkDatabase,
 		InitialCluster: initial, Add: c.Add || c.Unlisted, Zone: c.Zone, Weight: c.Weight, ReplaceAfter: c.ReplaceAfter,
-		DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop,
+		DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop, SoleSeed: c.SoleSeed(),
 		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, CacheSize: cmp.Or(c.CacheSize, cacheSizeFor(memoryLimit())),
 		ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate, Rules: c.Rules,
 		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, AllowHosts: c.AllowHosts, SiteHost: c.SiteHost, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/model/ring"
 )
@@ -45,6 +46,8 @@ type Identity struct {
 	Partitions int    `json:"partitions"`
 	Replicas   int    `json:"replicas"`
 	MaxVoters  int    `json:"max_voters"`
+	// MemberSince is when the node founded or joined its cluster, in Unix milliseconds. Releases before 0.7 leave it 0.
+	MemberSince int64 `json:"member_since,omitempty"`
 }
 
 // The Served type identifies one incarnation (one run of the node's process) that took part in the cluster.
@@ -147,7 +150,7 @@ func (d *Dir) Join(cluster string, hashSeed uint64, node ring.NodeID) error {
 			"belongs to node %d of cluster %s, but etcd identifies this node as node %d of cluster %s: restore etcd's files, or give empty directories to all nodes", id.Node, id.Cluster, node, cluster,
 		)
 	}
-	id.Cluster, id.HashSeed, id.Node = cluster, hashSeed, node
+	id.Cluster, id.HashSeed, id.Node, id.MemberSince = cluster, hashSeed, node, time.Now().UnixMilli()
 	return d.writeIdentity()
 }
 

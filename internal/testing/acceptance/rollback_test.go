@@ -225,7 +225,15 @@ func TestSystemDataDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 	other.stop()
 	c := startTestCluster(t, 3)
 	c.Nodes[2].Kill()
-	c.checkRefusesDataDir(t, 2, other.Nodes[2].DataPath, "belongs to cluster", "is in a different cluster", "restore this node's directory from that other cluster")
+	own := c.Nodes[2].DataPath
+	c.Nodes[2].DataPath = other.Nodes[2].DataPath
+	c.launch(2)
+	c.node(2).awaitLog("is in a different cluster")
+	if got, err := c.client(2, 1).Get(t.Context(), "k"); err != nil || got.Status != http.StatusServiceUnavailable {
+		t.Errorf("with the data directory of another cluster, a read gets %v, %v", got, err)
+	}
+	c.node(2).stop()
+	c.Nodes[2].DataPath = own
 	c.node(2).start()
 }
 

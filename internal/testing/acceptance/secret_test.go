@@ -119,6 +119,8 @@ func TestSecretFormsAClusterThatGrowsAndHealsByItself(t *testing.T) {
 	first.start()
 	first.wantRead(admin, "greeting", http.StatusUnauthorized)
 	first.wantRead(team, "greeting", http.StatusOK)
+	first.awaitOutput("have yet to move to this node; rebalancing is paused", "health", "-settled")
+	first.wantRead("", "_ready?settled", http.StatusServiceUnavailable)
 	first.stop()
 	first.swapDisk()
 	caKey := filepath.Join(first.DataPath, "certs", "ca.key")
@@ -131,6 +133,7 @@ func TestSecretFormsAClusterThatGrowsAndHealsByItself(t *testing.T) {
 	first.wantRead(admin, "greeting", http.StatusUnauthorized)
 	c.node(1).awaitOutput("partitions move again", "resume", first.Flags[5])
 	first.awaitOutput(healthy, "status")
+	c.awaitSettled(0, 1, 2, 3)
 	for _, d := range c.Nodes {
 		if log := d.Log(); strings.Contains(log, admin[len(admin)-64:]) || strings.Contains(log, "PRIVATE KEY") {
 			t.Errorf("the log of %s has a secret", d.Host)
@@ -223,7 +226,9 @@ func TestSystemTwoClustersOfOneSecretDoNotMix(t *testing.T) {
 	}
 	c.node(2).stop()
 	c.node(2).swapDisk()
-	c.node(2).wantExit(2, "is in a different cluster")
+	c.launch(2)
+	c.node(2).awaitOutput("is in a different cluster", "health")
+	c.node(0).awaitOutput(`node_1 refuses the calls of "node_3", a node of another cluster`, "status")
 	c.node(0).wantRead(tokenOf(export), "k", http.StatusNotFound)
 }
 
@@ -284,5 +289,7 @@ func TestClusterFromInitIsRecoveredWithItsSecret(t *testing.T) {
 	first.Flags = nil // it wakes up with the settings in its directory
 	first.start()
 	c.node(1).awaitOutput("unreachable: node_1", "status")
+	first.awaitOutput("refuses the calls of", "status") // of a later cluster, so it serves on
+	first.wantRead(team, "state", http.StatusOK)
 	c.node(1).wantRead(team, "state", http.StatusOK)
 }
