@@ -52,3 +52,25 @@ func TestHealthReportsThatNoNodeRuns(t *testing.T) {
 		t.Errorf("exit code %d, stdout %q, stderr %q; want %d and %q", code, stdout.String(), stderr.String(), exitFailure, want)
 	}
 }
+
+func TestHealthIsSettledOnlyIfEachNamedNodeIs(t *testing.T) {
+	var urls []string
+	for _, settled := range []bool{true, false} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if !settled && r.URL.Query().Has("settled") {
+				http.Error(w, `{"error":"not settled: no vote"}`, http.StatusServiceUnavailable)
+				return
+			}
+			fmt.Fprint(w, `{"status":"ready"}`)
+		}))
+		defer node.Close()
+		urls = append(urls, node.URL)
+	}
+	for args, want := range map[string]int{urls[1]: exitSuccess, urls[0] + " -settled": exitSuccess, strings.Join(urls, ",") + " -settled": exitFailure} {
+		var out strings.Builder
+		code := Run(t.Context(), Build{}, strings.Fields("health -url "+args), nil, nil, &out, &out)
+		if code != want || strings.Contains(out.String(), "no vote") != (want == exitFailure) {
+			t.Errorf("%s: exit code %d, want %d: %s", args, code, want, &out)
+		}
+	}
+}

@@ -128,6 +128,7 @@ func TestPlanStop(t *testing.T) {
 		{"the others cannot reach each other", three, "c++", "+++", 3, notYet, "n1 cannot reach n2"},
 		{"only the node itself is cut off", three, "c++", "+++", 2, yes, "n2 may be stopped now"},
 		{"only etcd would lose its quorum", three, "+++", "++-", 1, notYet, "etcd would have no quorum, with 1 of 3 voters healthy"},
+		{"the node may be the second voter any moment", three, "+++", "+", 2, notYet, "still adding its voters"},
 		{"a node without a vote", testCluster(4, 1, 2, 4), "++++", "++-", 4, yes, "n4 may be stopped now"},
 		{"the only voter", Cluster{Replicas: 3, MaxVoters: 1, Name: three.Name, Members: three.Members, Table: three.Table}, "+++", "+", 1, never, "too few voters"},
 		{"the only copy is being drained", Cluster{Replicas: 1, Name: three.Name, Members: testCluster(5).Members, Table: testCluster(5, 5).Table}, "+++++", "+++", 5, notYet, "have not moved"},

@@ -45,6 +45,13 @@ func newPacedCluster(t *testing.T, chunkTimes ...time.Duration) *pacedCluster {
 	return c
 }
 
+func (c *pacedCluster) lagOf(node ring.NodeID) (lag time.Duration) {
+	for _, m := range c.nodes {
+		lag = max(lag, m.Coordinator.Lags()[node])
+	}
+	return lag
+}
+
 // numbered returns a value in which no two chunks are alike.
 func numbered(mebibytes int) string {
 	var b strings.Builder
@@ -84,8 +91,15 @@ func TestThirdCopyTrailsBehindTheWrite(t *testing.T) {
 			if n := c.nodes[tc.entry].Coordinator.Status().Trailing[3]; n != 1 {
 				t.Errorf("%+v: %d uploads trail, want 1", tc, n)
 			}
-			time.Sleep(50 * alone)
+			time.Sleep(alone)
+			if lag := c.lagOf(3); lag != alone {
+				t.Errorf("%+v: the lag is %v, want %v", tc, lag, alone)
+			}
+			time.Sleep(49 * alone)
 			c.nodes[2].expectOwnCopy(t, "k", value)
+			if lag := c.lagOf(3); lag != 0 {
+				t.Errorf("%+v: the lag is %v after the upload", tc, lag)
+			}
 			if c.missed.Load() != 0 || int(c.scratches.Load()) != tc.scratches || c.nodes[tc.entry].Coordinator.Status().Trailing[3] != 0 {
 				t.Errorf("%+v: %d copies were left to repair, and %d scratch files made", tc, c.missed.Load(), c.scratches.Load())
 			}
