@@ -6,10 +6,12 @@ package main
 
 import (
 	"context"
+	"net"
 	"os"
 	"os/signal"
 	"syscall"
 
+	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/cli"
 )
 
@@ -26,6 +28,7 @@ func main() {
 	// set for the whole process. The trace exporter can still use a proxy, because it reads environ, which was copied
 	// before this change.
 	os.Setenv("NO_PROXY", "*")
+	net.DefaultResolver = socket.Resolver()
 	code := cli.Run(ctx, cli.NewBuild(version, revision), os.Args[1:], environ, os.Stdin, os.Stdout, os.Stderr)
 	stop()
 	os.Exit(code)

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/health"
 )
@@ -195,7 +196,7 @@ func (c *Cluster) askWithout(ctx context.Context, m Member, name string) string 
 	if err != nil {
 		return ""
 	}
-	response, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: c.config.Certificates.ClientConfig(m.Host)}).RoundTrip(request)
+	response, err := (&http.Transport{DisableKeepAlives: true, DialContext: socket.DialHTTP, TLSClientConfig: c.config.Certificates.ClientConfig(m.Host)}).RoundTrip(request)
 	if err != nil {
 		return ""
 	}

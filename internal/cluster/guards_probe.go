@@ -13,6 +13,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/base/socket"
 )
 
 // Older releases register no Guards, so this node asks their API as a client without a token would.
@@ -78,8 +79,9 @@ func (c *Cluster) watchGuards(ctx context.Context) error {
 // probeGuards returns the zero value if the member gives no clear answer. If it wants a client certificate that this
 // node lacks, only its tokens stay unknown.
 func probeGuards(ctx context.Context, m Member, certificates *security.Certificates) Guards {
+	socket.AwaitName(ctx, m.Host)
 	var wantsCertificate atomic.Bool
-	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{
+	transport := &http.Transport{DisableKeepAlives: true, DialContext: socket.DialHTTP, TLSClientConfig: &tls.Config{
 		InsecureSkipVerify: true, // this node may lack the CA; the request holds no secret, and the answer opens nothing
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			wantsCertificate.Store(true)

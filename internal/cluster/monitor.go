@@ -67,10 +67,7 @@ func newVoterMonitor(n *security.Network) *voterMonitor {
 // dialOptions returns the options for every connection to etcd. If TLS is on, n.Dial encrypts the connection, and gRPC
 // is unaware of the encryption. So etcd's client URLs use the scheme http even with TLS.
 func dialOptions(n *security.Network) []grpc.DialOption {
-	if n != nil {
-		return append(dialOptions(nil), grpc.WithContextDialer(n.Dial))
-	}
-	return []grpc.DialOption{grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{
+	return []grpc.DialOption{grpc.WithContextDialer(n.Dial), grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: 200 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: redialDelayMax},
 		MinConnectTimeout: connectTimeout,
 	})}

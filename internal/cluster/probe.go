@@ -3,10 +3,11 @@ package cluster
 import (
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/estorajed/estorajed/internal/base/socket"
 )
 
 // Probe connects to each address, and returns an error that names those that do not answer, and why.
@@ -15,10 +16,8 @@ func Probe(ctx context.Context, addresses []string) error {
 	var wg sync.WaitGroup
 	for i, address := range addresses {
 		wg.Go(func() {
-			if conn, err := (&net.Dialer{Timeout: etcdTimeout}).DialContext(ctx, "tcp", address); err != nil {
+			if err := socket.Knock(ctx, address, etcdTimeout); err != nil {
 				closed[i] = address + " (" + ExplainUnreachable(err) + ")"
-			} else {
-				conn.Close()
 			}
 		})
 	}

@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/cluster/peer"
+	"github.com/estorajed/estorajed/internal/store/datadir"
 )
 
 // A node that starts at a new address has either moved, or is a clone: its directory is a copy of one that is still in
@@ -93,5 +97,27 @@ func (n *Node) awaitRegistration(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
 	for len(n.view.Load().Members) > 1 && len(n.cluster.Unregistered()) > 0 && sleep.For(ctx, probeRetryDelay) == nil {
+	}
+}
+
+// recallAddresses lets a node start while DNS is dead.
+func recallAddresses(ctx context.Context, c Config) {
+	socket.AwaitName(ctx, c.Bind) // first, because a port is bound only once, and the stored address may be outdated
+	if stored := datadir.Peek[map[string][]netip.Addr](c.Directory.Path, datadir.AddressesFile); stored != nil {
+		socket.Remember(*stored)
+	}
+}
+
+// keepAddresses stores the addresses of host names when they change. After a failure, the next turn tries again.
+func keepAddresses(ctx context.Context, d *datadir.Dir) {
+	var written map[string][]netip.Addr
+	for {
+		if now := socket.Addresses(); !maps.EqualFunc(now, written, slices.Equal) && d.Save(datadir.AddressesFile, now) == nil {
+			written = now
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		_ = sleep.For(ctx, time.Second) // a stop gets one more turn
 	}
 }

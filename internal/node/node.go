@@ -181,6 +181,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 			n.release()
 		}
 	}()
+	recallAddresses(ctx, c)
 	if n.listener, err = exclusive.Port(ctx, "port", c.Bind, c.Port); err != nil {
 		return nil, err
 	}

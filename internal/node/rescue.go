@@ -8,6 +8,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/model/ring"
 	"github.com/estorajed/estorajed/internal/store/datadir"
@@ -40,7 +41,7 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 			continue
 		}
 		// The old etcd may have its quorum, and must not run beside the new one. Silence may be a cut, so it proves nothing.
-		err := dialPeerPort(ctx, m)
+		err := socket.Knock(ctx, peerAddressOf(m), probeTimeout)
 		dns, _ := errors.AsType[*net.DNSError](err)
 		switch {
 		case err == nil && isLost:
@@ -73,15 +74,4 @@ func Rejoin(c Config) error {
 		return c.Directory.Errorf("knows no other node whose etcd it could use: leave out -rejoin; nothing was changed")
 	}
 	return cluster.Rejoin(n.clusterConfig(nil))
-}
-
-// dialPeerPort returns nil if a node's peer port accepts connections.
-func dialPeerPort(ctx context.Context, m cluster.Member) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", peerAddressOf(m))
-	if err == nil {
-		conn.Close()
-	}
-	return err
 }

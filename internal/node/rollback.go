@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/security"
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/cluster/peer"
 	"github.com/estorajed/estorajed/internal/model/ring"
@@ -186,7 +186,7 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *rollback.Prob
 		starting, witness := false, false
 		for _, address := range n.candidateAddresses(m) {
 			attemptCtx, cancel := context.WithTimeout(ctx, probeTimeout)
-			conn, dialErr := (&net.Dialer{}).DialContext(attemptCtx, "tcp", address)
+			conn, dialErr := socket.Dial(attemptCtx, address)
 			if dialErr == nil {
 				conn.Close()
 				s.PortOpen.Store(true)

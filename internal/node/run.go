@@ -95,6 +95,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 			return p.store.Scrub(ctx, store.Pace{Period: n.config.ScrubPeriod, BytesPerSecond: store.MaxScrubRate})
 		},
 		func(ctx context.Context) error { n.persistPeerProgress(ctx, p.peers); return nil },
+		func(ctx context.Context) error { keepAddresses(ctx, n.config.Directory); return nil },
 		n.resumeJoining, n.discardMovedLoop, n.policy.Run, n.keepTokenUses,
 	)
 	t.hub = t.launch(taskCtx, p.runHub)

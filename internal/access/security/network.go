@@ -90,13 +90,13 @@ func (n *Network) Distrusts(ctx context.Context, address string) bool {
 func hangsUp(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout/2)
 	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	c, err := socket.Dial(ctx, address)
 	if err != nil {
 		return false
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	_ = c.(*net.TCPConn).CloseWrite() // the read reports a broken connection
+	_ = c.(interface{ CloseWrite() error }).CloseWrite() // the read reports a broken connection
 	_, err = c.Read(make([]byte, 1))
 	return err == io.EOF
 }

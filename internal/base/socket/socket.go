@@ -1,5 +1,5 @@
-// Package socket provides the TCP connections of the API port and the peer port. They use less CPU time than those of
-// package net.
+// Package socket provides the TCP connections of nodes and commands. They outlast a failure of DNS (names.go), and use
+// less CPU time than those of package net.
 //
 // Package net tells the Go runtime about each read and write, in case the system call blocks. If the runtime's monitor
 // thread (sysmon) is asleep, the call wakes it. The monitor then polls every 20 µs, and may move other goroutines to
@@ -14,7 +14,9 @@ package socket
 import (
 	"context"
 	"net"
+	"net/netip"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -30,9 +32,17 @@ func WithSmallSegments(ctx context.Context) context.Context {
 	return context.WithValue(ctx, smallSegmentsKey{}, true)
 }
 
-// Dial opens a TCP connection.
+// Dial opens a TCP connection. While DNS is slow or dead, it uses a name's last addresses.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
 	var dialer net.Dialer
+	if host, _, _ := net.SplitHostPort(address); IsName(host) {
+		addresses, err := names.lookUp(ctx, host)
+		if err != nil {
+			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
+		}
+		// Package net then shares the time among the addresses, and tries IPv4 beside IPv6.
+		dialer.Resolver = resolverOf(func(context.Context, string) ([]netip.Addr, error) { return addresses, nil })
+	}
 	if ctx.Value(smallSegmentsKey{}) != nil {
 		dialer.Control = func(_, _ string, raw syscall.RawConn) error { // without the limit, the connection still works
 			return raw.Control(func(fd uintptr) {
@@ -45,6 +55,22 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 		return nil, err
 	}
 	return Wrap(c), nil
+}
+
+// DialHTTP is Dial for an http.Transport.
+func DialHTTP(ctx context.Context, _, address string) (net.Conn, error) { return Dial(ctx, address) }
+
+// Knock returns nil if an address accepts connections. The time limit begins after the lookup.
+func Knock(ctx context.Context, address string, timeout time.Duration) error {
+	host, _, _ := net.SplitHostPort(address) // Dial reports a bad address
+	AwaitName(ctx, host)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	c, err := Dial(ctx, address)
+	if err == nil {
+		c.Close()
+	}
+	return err
 }
 
 // A Listener applies Wrap to each connection that it accepts.

@@ -16,6 +16,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/base/socket"
 )
 
 // A Config says which server a Client talks to, and how.
@@ -44,6 +46,7 @@ type Client struct {
 
 	base    string // without a slash at the end
 	address string // host:port, for messages
+	host    string // to look up; empty with Config.Transport
 	token   func() string
 	header  http.Header
 	http    http.RoundTripper
@@ -57,16 +60,18 @@ const continueTimeout = 5 * time.Second
 
 // New returns a client. It opens no connection yet.
 func New(c Config) Client {
+	var host string
 	if c.Transport == nil {
+		host = c.URL.Hostname()
 		c.Transport = &http.Transport{
 			TLSClientConfig: c.TLS, MaxIdleConnsPerHost: c.Conns, IdleConnTimeout: idleTimeout, DisableCompression: true,
-			ExpectContinueTimeout: continueTimeout,
+			ExpectContinueTimeout: continueTimeout, DialContext: socket.DialHTTP,
 		}
 	}
 	if c.Renew == nil {
 		c.Renew = func() string { return c.Token }
 	}
-	return Client{base: strings.TrimRight(c.URL.String(), "/"), address: c.URL.Host, token: c.Renew, header: c.Header, http: c.Transport}
+	return Client{base: strings.TrimRight(c.URL.String(), "/"), address: c.URL.Host, host: host, token: c.Renew, header: c.Header, http: c.Transport}
 }
 
 // URL returns the server's URL, without a slash at the end.
@@ -94,6 +99,7 @@ var errRestarted = errors.New("it has just restarted")
 // Do sends a request and returns the response, whatever its status. The caller must close the response's body.
 // If no response arrives, or its body is cut short, the error is a *ConnectionError.
 func (c Client) Do(ctx context.Context, r Request) (*http.Response, error) {
+	socket.AwaitName(ctx, c.host) // the time limits are for the server, not for DNS
 	ctx, w := c.watch(ctx)
 	req, err := http.NewRequestWithContext(ctx, cmp.Or(r.Method, http.MethodGet), c.base+r.Path, r.Body)
 	if err != nil {

@@ -31,6 +31,7 @@ const (
 	KeepHistoryFile  = "kept"    // holds retention.Periods; optional
 	KeepStartFile    = "started" // holds the latest start of a release after 0.5, which 0.5 leaves alone; optional
 	TokenUsesFile    = "used"    // holds each token's last use; optional
+	AddressesFile    = "hosts"   // holds the last addresses of host names; optional
 	PolicyFile       = "policy"  // holds a policy.Record; see Identity.HasPolicy
 )
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/exclusive"
+	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/node/config"
 	"github.com/estorajed/estorajed/internal/node/daemon"
@@ -29,7 +30,7 @@ func (s *Setup) Locate(ctx context.Context, towards string) error {
 	if s.State == OwnNode && c.Setting("host").IsDefault() { // its list has the address
 		return nil
 	}
-	host, err := chooseHost(c, towards)
+	host, err := chooseHost(ctx, c, towards)
 	if err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func chooseName(c config.Config, host string) (string, error) {
 }
 
 // chooseHost keeps a stored address only while this machine has it. A container may get another at each start.
-func chooseHost(c config.Config, towards string) (string, error) {
+func chooseHost(ctx context.Context, c config.Config, towards string) (string, error) {
 	table, noTable := os.ReadFile("/proc/net/if_inet6")
 	temporary := temporaryAddresses(string(table))
 	setting, ip := c.Setting("host"), net.ParseIP(c.Host)
@@ -120,6 +121,8 @@ func chooseHost(c config.Config, towards string) (string, error) {
 	case towards == "":
 		return privateAddress(temporary)
 	}
+	host, _, _ := net.SplitHostPort(towards)
+	socket.AwaitName(ctx, host)
 	conn, err := net.DialTimeout("udp", towards, dialTimeout) // sends nothing
 	if err != nil {
 		return "", fmt.Errorf("this machine cannot reach %s (%s)", towards, cluster.ExplainUnreachable(err))
@@ -171,11 +174,12 @@ func temporaryAddresses(table string) (list []string) {
 
 // checkHost returns an error unless a connection to host arrives at l. The node reaches its own etcd that way.
 func checkHost(ctx context.Context, host string, l net.Listener) error {
+	socket.AwaitName(ctx, host)
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	_, port, _ := net.SplitHostPort(l.Addr().String())
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(host, port))
+	conn, err := socket.Dial(ctx, net.JoinHostPort(host, port))
 	if err != nil {
 		return daemon.Usagef("-host %s does not lead to this machine (%s); nothing was changed", config.Quote(host), cluster.ExplainUnreachable(err))
 	}

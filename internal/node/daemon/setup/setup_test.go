@@ -49,7 +49,7 @@ func TestStoredHostCountsOnlyWhileTheMachineHasIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := chooseHost(c, "127.0.0.1:1"); got != want || err != nil {
+		if got, err := chooseHost(t.Context(), c, "127.0.0.1:1"); got != want || err != nil {
 			t.Errorf("%q: the host is %q, %v; want %s", settings, got, err, want)
 		}
 	}
