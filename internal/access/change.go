@@ -79,6 +79,9 @@ func (h *Holder) Drop(ctx context.Context, by string) (apitypes.Spread, error) {
 		if !held.Held() {
 			return "", nil
 		}
+		if held.policy.Restoring {
+			return "", policy.ErrRestoring
+		}
 		return "", h.checkOwnSettings(members, describeSettings(held.policy, h.now()), "the policy")
 	})
 }

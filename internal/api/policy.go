@@ -101,5 +101,8 @@ func (x *exchange) replacePolicy() (none apitypes.Spread, err error) {
 	if err != nil {
 		return none, refuse(errcode.BadValue, "the policy: %v; nothing was changed", err)
 	}
+	if x.request.Header.Get(apitypes.RecoverHeader) != "" { // the recover of 0.6 only leaves the line out
+		next.EndsRestoring = !next.Restoring
+	}
 	return x.server.config.Policy.Replace(x.ctx, x.tokenName, serial, next, x.request.URL.Query().Get("revive") == "true")
 }

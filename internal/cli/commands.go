@@ -140,7 +140,8 @@ func commandGroups() []commandGroup {
 			{
 				name: "recover", args: "BACKUP", run: recoverCluster, example: "recover estorajed-20270104T030512Z.tar.gz",
 				summary: "load a backup and its policy into a new, empty cluster",
-				details: "It takes a token made with -admin, or sudo on a node. Other clients get 503 until the load is complete. Until then, it may be repeated.",
+				details: "It takes a token made with -admin, or sudo on a node. Other clients get 503 until the load is complete. Until then, it may be repeated. " +
+					"It fails if the cluster has keys that the backup lacks, and deletes none.",
 				flags: []config.Flag{
 					{Name: "policy", Placeholder: "FILE", DefaultHelp: "NAME.policy.yaml beside the backup", Description: "the saved tokens and rules; none keeps those of the new cluster"},
 					{Name: "overwrite", Description: "replace the keys that an earlier attempt has loaded from another backup"},

@@ -49,6 +49,8 @@ func policyCommand(ctx context.Context, in *invocation) error {
 	text := p.Text()
 	if verb == "token-file" {
 		text = p.TokenFile(time.Now())
+	} else if p.Restoring {
+		in.note("remove the line 'restoring: true' from a file that you keep: after the recovery, it would shut clients out again")
 	}
 	_, err = io.WriteString(in.stdout, text)
 	return err
@@ -150,6 +152,9 @@ func adoptPolicy(ctx context.Context, in *invocation, t *target) error {
 
 func dropPolicy(ctx context.Context, in *invocation, t *target) error {
 	p, _, err := fetchPolicy(ctx, t)
+	if err == nil && p.Restoring { // a node of 0.6 would not refuse
+		return fmt.Errorf("%w; nothing was changed", policy.ErrRestoring)
+	}
 	if err == nil {
 		for _, token := range p.Sorted() {
 			if p.Open {

@@ -55,7 +55,7 @@ func editPolicy(ctx context.Context, in *invocation, t *target, edit func(*polic
 		if err := r.approve(ctx, old, &next); err != nil || in.args.On("dry-run") {
 			return err
 		}
-		spread, err := t.node.ReplacePolicy(ctx, next.Text(), etag, in.args.On("revive"))
+		spread, err := t.node.ReplacePolicy(ctx, next.ChangeText(), etag, in.args.On("revive"))
 		lost, isLost := errors.AsType[*client.ConnectionError](err)
 		switch status := client.StatusOf(err); {
 		case err == nil:
@@ -129,6 +129,9 @@ func (r *review) approve(ctx context.Context, old, next *policy.Policy) error {
 	}
 	for _, risk := range risks {
 		fmt.Fprintln(in.stderr, risk)
+	}
+	if isApply && old.Restoring && next.Restoring {
+		in.note("clients still get 503, until 'estorajed recover' has loaded a backup, or a policy says 'restoring: false'")
 	}
 	if next.Open && in.command.name == "revoke" {
 		in.note("the policy has 'open: true', so clients need no token, and its holder keeps access to all keys")

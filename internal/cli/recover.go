@@ -49,6 +49,9 @@ func recoverCluster(ctx context.Context, in *invocation) error {
 		}
 		return fmt.Errorf("%w; clients still get 503, and this command may be repeated", err)
 	}
+	if err := refuseExtraKeys(ctx, in); err != nil {
+		return err
+	}
 	status, err := t.status(ctx)
 	if err == nil {
 		err = t.node.Record(ctx, apitypes.Record{Upkeep: apitypes.Upkeep{RestoredFrom: checked.Origin.Cluster, Backup: describeBackup(in, t, status, checked)}})
@@ -58,7 +61,7 @@ func recoverCluster(ctx context.Context, in *invocation) error {
 	}
 	err = editPolicy(ctx, &quiet, t, func(p *policy.Policy) error {
 		*p = *cmp.Or(saved, p)
-		p.Restoring = false
+		p.Restoring, p.EndsRestoring = false, true
 		return nil
 	})
 	if err != nil {
@@ -125,4 +128,29 @@ func loadBackup(ctx context.Context, in *invocation) error {
 		return errReported
 	}
 	return err
+}
+
+// refuseExtraKeys lists the keys that the backup lacks. It deletes none, because a client may have written them.
+func refuseExtraKeys(ctx context.Context, in *invocation) error {
+	j, err := newJob(in)
+	if err != nil {
+		return err
+	}
+	j.Problem, j.Note = func(_, _ string) {}, func(string) {} // the load has shown those of the backup
+	var extra int64
+	err = j.runOnBackup(ctx, in, func(ctx context.Context, b archive.Backup) error {
+		return j.FindExtra(ctx, b, func(key string) {
+			extra++
+			j.Remark(key, "only in the cluster")
+		})
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("look for keys that the backup lacks: %w; clients still get 503, and this command may be repeated", err)
+	case extra > 0:
+		return fmt.Errorf("the cluster has %s that the backup lacks; nothing was deleted, and clients still get 503: "+
+			"if they are from another backup, stop all nodes, empty their data directories, start them, and repeat this command; "+
+			"to keep and serve them, write 'restoring: false' into the policy's file, and run 'estorajed policy apply FILE'", countOf(extra, "key"))
+	}
+	return nil
 }

@@ -77,7 +77,8 @@ func Risks(old, next *Policy) (risks []string) {
 	}
 	if next.Restoring != old.Restoring {
 		risks = append(risks, map[bool]string{
-			false: "Clients are then let in, and get 404 for each key that is not loaded yet.", true: "All clients then get 503.",
+			false: "Clients are then let in, and get 404 for each key that is not loaded yet.",
+			true:  "All clients then get 503. If the file was saved during a recovery, leave out its line 'restoring: true'.",
 		}[next.Restoring])
 	}
 	for _, t := range next.Sorted() {

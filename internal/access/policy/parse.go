@@ -36,6 +36,7 @@ func Parse(file []byte) (*Policy, error) {
 			p.Open = r.Bool(e)
 		case e.Name == "restoring":
 			p.Restoring = r.Bool(e)
+			p.EndsRestoring = !p.Restoring && !token.IsNull(e.Value)
 		case e.Name == "tokens":
 			r.IsUntagged(e.Value)
 			p.Tokens = r.Tokens(e.Value, true)

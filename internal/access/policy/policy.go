@@ -5,6 +5,7 @@
 package policy
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -28,6 +29,9 @@ type Policy struct {
 	Tokens    map[string]*token.Token
 	Rules     rules.Table
 	Revoked   []string // the name, any end, and the start of the hash of each revoked token, oldest first
+
+	// EndsRestoring means that the text says 'restoring: false'. It belongs to one change, and is not stored.
+	EndsRestoring bool
 }
 
 // A document is the YAML of a Policy.
@@ -65,6 +69,17 @@ func (p *Policy) Text() string {
 	}
 	return firstLine + token.EncodeYAML(d) + lastLine + "\n"
 }
+
+// ChangeText is Text for a request that replaces the policy.
+func (p *Policy) ChangeText() string {
+	if p.EndsRestoring {
+		return "restoring: false\n" + p.Text()
+	}
+	return p.Text()
+}
+
+// ErrRestoring refuses to drop a policy that keeps clients out.
+var ErrRestoring = errors.New("the cluster waits for its backup, and only the policy keeps clients out: run 'estorajed recover' first, or apply a policy with 'restoring: false'")
 
 // TokenFile returns a token file that grants what the policy's tokens grant now. It cannot hold their ends.
 func (p *Policy) TokenFile(now time.Time) string {

@@ -76,8 +76,9 @@ func (p *Policy) WasRevoked(name string) bool {
 }
 
 // Succeed makes p the successor of old: it remembers the tokens that p lacks as revoked. Unless revive is set, it
-// removes the tokens that old knows as revoked, and returns their names.
+// removes the tokens that old knows as revoked, and returns their names. A recovery goes on unless p ends it.
 func (p *Policy) Succeed(old *Policy, revive bool) (leftOut []string, err error) {
+	p.Restoring = p.Restoring || old.Restoring && !p.EndsRestoring
 	for _, entry := range p.Revoked {
 		if p.Tokens[entry] != nil && !slices.Contains(old.Revoked, entry) {
 			return nil, fmt.Errorf("the name %s under 'revoked' revokes nothing: remove that line, and remove the token from 'tokens'", entry)

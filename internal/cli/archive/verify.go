@@ -2,9 +2,11 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -69,6 +71,44 @@ func (j *Job) Verify(ctx context.Context, b Backup) error {
 		j.problem("", ListWarning)
 	}
 	return c.passMissing(func(string) bool { return true })
+}
+
+// FindExtra calls found with each key of the cluster that an import of the backup would not store. It reads no values
+// from the cluster.
+func (j *Job) FindExtra(ctx context.Context, b Backup, found func(key string)) error {
+	keys := newSorter(func(k *string) string { return *k })
+	defer keys.close()
+	if err := j.summarize(ctx, b, func(e tarfile.Entry) error {
+		if hasExpired(&e) && time.Since(e.Expires) > deadlineTolerance {
+			return nil
+		}
+		return keys.add(e.Key)
+	}); err != nil {
+		return err
+	}
+	sorted := keys.sorted()
+	saved, err := sorted.next()
+	if err != nil {
+		return err
+	}
+	notes, err := j.Pool.List(ctx, client.ListQuery{}, func(e apitypes.ListEntry) (err error) {
+		for saved != nil && *saved < e.Key {
+			if saved, err = sorted.next(); err != nil {
+				return err
+			}
+		}
+		if (saved == nil || *saved != e.Key) && e.Type != apitypes.LockType {
+			found(e.Key)
+		}
+		return nil
+	})
+	switch {
+	case notes.Narrowed:
+		return errors.New("the token may not read all keys")
+	case notes.MayLackKeys:
+		return errors.New(ListWarning)
+	}
+	return err
 }
 
 // overlap returns the keys that both the job and the export select.
