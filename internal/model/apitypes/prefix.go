@@ -37,6 +37,11 @@ type Prefix struct {
 func (s Status) Within(mayRead func(prefix string) bool) Status {
 	s.Prefixes = slices.DeleteFunc(slices.Clone(s.Prefixes), func(p Prefix) bool { return !mayReadPath(mayRead, p.Path) })
 	s.Largest = Outermost(slices.DeleteFunc(slices.Clone(s.Largest), func(f Folder) bool { return !mayReadPath(mayRead, f.Path) }))
+	if s.Upkeep != nil && s.Upkeep.Backup != nil && !mayRead("") { // a backup has the keys of others, so only its age is told
+		u, b := *s.Upkeep, s.Upkeep.Backup
+		u.Backup = &Backup{Made: b.Made, Verified: b.Verified, Selected: b.Selected}
+		s.Upkeep = &u
+	}
 	return s
 }
 

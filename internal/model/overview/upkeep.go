@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,8 +20,14 @@ func (o *Cluster) BackupSummary() string {
 		return "Last verified backup: never."
 	}
 	const layout = "2006-01-02 15:04 MST"
-	selected := map[bool]string{true: ", of selected keys"}[b.Selected]
-	return fmt.Sprintf("Last verified backup: %s:%s%s, made %s, verified %s.", b.Host, b.Path, selected, b.Made.UTC().Format(layout), b.Verified.UTC().Format(layout))
+	var what string
+	if b.Path != "" { // see apitypes.Status.Within
+		what = b.Host + ":" + b.Path + ", "
+	}
+	if b.Selected {
+		what += "of selected keys, "
+	}
+	return fmt.Sprintf("Last verified backup: %smade %s, verified %s.", what, b.Made.UTC().Format(layout), b.Verified.UTC().Format(layout))
 }
 
 // onUpkeep advises on backups that have stopped, and on balancers whose certificates end.
@@ -34,7 +41,7 @@ func (a *adviser) onUpkeep() {
 	case b.OnNode && !slices.ContainsFunc(a.Members, func(m Member) bool { return m.Name == b.Host }):
 		a.add(turnOn, "%s made the backups, and has left the cluster. Turn them on at another node.", b.Host)
 	case a.fetchedAt.Sub(b.Made) > apitypes.BackupAgeMax:
-		a.add(turnOn, "Backups have stopped: the last is %.0f hours old. See 'journalctl -u estorajed-backup' on %s, or turn them on at another node.", a.fetchedAt.Sub(b.Made).Hours(), b.Host)
+		a.add(turnOn, "Backups have stopped: the last is %.0f hours old. See 'journalctl -u estorajed-backup' on %s, or turn them on at another node.", a.fetchedAt.Sub(b.Made).Hours(), cmp.Or(b.Host, "their machine"))
 	}
 	for _, host := range slices.Sorted(maps.Keys(a.Upkeep.Balancers)) {
 		if end := a.Upkeep.Balancers[host]; end.Sub(a.fetchedAt) < certificateNotice {
