@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"time"
 
@@ -128,6 +129,6 @@ One line for each further machine, within %s%s:
 
 %s
 'sudo estorajed invite' makes more such lines, and 'estorajed token' a token for each team.
-`, status.Node, t.url.Host, export, secret, rules.SpellTime(apitypes.InvitationLifetime), trial, strings.Join(joins, ""))
+`, status.Node, net.JoinHostPort(s.Config.Host, t.url.Port()), export, secret, rules.SpellTime(apitypes.InvitationLifetime), trial, strings.Join(joins, ""))
 	return cmp.Or(err, printErr)
 }
