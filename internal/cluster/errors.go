@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -34,6 +35,8 @@ func ExplainUnreachable(err error) string {
 		return "the name " + dnsErr.Name + " cannot be resolved here: correct it, or make it known to DNS or /etc/hosts"
 	case errors.As(err, &dnsErr):
 		return "the DNS server does not answer for " + dnsErr.Name
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "certificate signed by unknown authority: the two nodes have different CAs, from -secret or -certs"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused: nothing listens there yet"
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):

@@ -106,6 +106,7 @@ type Config struct {
 	Getenv       func(string) string
 	// TokenFileChanged reports whether the settings now name another token file. It is needed with a token file.
 	TokenFileChanged func() bool
+	SecretState      func() string // returns apitypes.Status.Secret; nil without -secret
 
 	Metrics       *observe.Metrics
 	Logger        hclog.Logger

@@ -131,6 +131,9 @@ func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 	if s.CA = n.caPin(); n.policy.Held() {
 		s.Policy = n.policy.Serial()
 	}
+	if n.config.SecretState != nil {
+		s.Secret = n.config.SecretState()
+	}
 	parts := n.parts.Load()
 	if parts == nil {
 		s.Etcd, s.Waiting = n.etcdStatus(nil, nil), n.waitReason()

@@ -39,11 +39,19 @@ type Status struct {
 	Exposed   *bool       `json:"exposed,omitempty"`
 	Own       OwnSettings `json:"own,omitzero"`
 	CA        string      `json:"ca,omitempty"`               // as sha256:HEX, if the nodes sign their own certificates
+	Secret    string      `json:"secret,omitempty"`           // the state of its file of -secret, if it has that setting
 	Upkeep    *Upkeep     `json:"upkeep,omitempty"`           // nil in releases before 0.6, and while the cluster forms
 	Restoring bool        `json:"restoring,omitempty"`        // clients get 503 until a backup is loaded
 	Prefixes  []Prefix    `json:"prefixes,omitempty"`         // those that the client's token may read
 	Largest   []Folder    `json:"largest_prefixes,omitempty"` // on the answering node's disk, while that is full
 }
+
+// The values of Status.Secret.
+const (
+	SecretCurrent    = "current"
+	SecretChanged    = "changed" // the file has another CA than the node
+	SecretUnreadable = "unreadable"
+)
 
 // Repair says how a node's copies compare with those of the others.
 type Repair struct {

@@ -158,6 +158,10 @@ func (a *adviser) onSettings() {
 
 // addJoin advises to add nodes. which is "a" or "each".
 func (a *adviser) addJoin(reason, which string) {
+	if a.Secret != "" {
+		a.add("", "%s Start %s new node with the -secret and the -initialCluster of the others. It joins by itself.", reason, which)
+		return
+	}
 	if a.Invites() {
 		a.add("sudo estorajed invite", "%s Run this on a node, and the line that it prints on %s new machine.", reason, which)
 		return

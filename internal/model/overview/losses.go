@@ -55,7 +55,9 @@ func (a *adviser) onLosses() {
 		a.addChange(append([]string{"forget"}, names...), "If the disks are lost for good, the cluster can go on without them. This command only says what would be lost.")
 	default:
 		for _, m := range down {
-			if a.Invites() {
+			if a.Secret != "" {
+				a.add(healthCommand(m), "If %s has lost its disk, start it with an empty data directory and -secret. It takes its old place, or this command says why not.", m.Name)
+			} else if a.Invites() {
 				a.add("sudo "+command("invite", m.Name), "If %s is lost for good, replace it: run this on a node, and the line that it prints on the new machine.", m.Name)
 			}
 			if staying >= a.Replicas {

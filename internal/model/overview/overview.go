@@ -24,6 +24,7 @@ type Cluster struct {
 	otherRules, withoutQuotas []string            // the nodes whose rules for prefixes differ; those whose release has no quotas
 	behind, withOwn           []string            // the nodes that obey another policy; those that have tokens or rules which it overrides
 	exposed, unguarded        []string            // the nodes that need no token beyond loopback; those that would without their data directory
+	nodesBySecret             map[string][]string // by apitypes.Status.Secret
 	etcdFailures              map[string]string   // apitypes.Etcd.Failure, by the node's name
 	hasLeader                 bool                // some node reaches etcd's leader
 	fetchedAt                 time.Time           // when the members' Requests were sampled
@@ -59,10 +60,12 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 	o.mergePrefixes(statuses)
 	o.mergeLargest(statuses)
 	o.nodesByTokenDigest = map[string][]string{}
+	o.nodesBySecret = map[string][]string{}
 	o.etcdFailures = map[string]string{}
 	haveConnectedDecider := false
 	for _, status := range statuses {
 		o.mergeAccess(status)
+		o.nodesBySecret[status.Secret] = append(o.nodesBySecret[status.Secret], status.Node)
 		if o.Faults == nil && status.Faults != nil { // an older release has been asked
 			o.Faults, o.Survives = status.Faults, min(o.Survives, status.Survives)
 		}

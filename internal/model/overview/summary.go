@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/health"
 )
 
@@ -59,6 +60,13 @@ func (o *Cluster) Summary() []string {
 	}
 	if len(o.unguarded) > 0 {
 		lines = append(lines, fmt.Sprintf("With an empty data directory, %s would need no token: set -require-tokens there.", sortedNames(o.unguarded)))
+	}
+	if nodes := o.nodesBySecret[apitypes.SecretChanged]; nodes != nil {
+		lines = append(lines, fmt.Sprintf("The file of -secret on %s has another CA than the cluster. That changes no token and no certificate, and an empty node cannot join with it: "+
+			"'sudo estorajed secret NEW_FILE' on a node writes one that fits.", sortedNames(nodes)))
+	}
+	if nodes := o.nodesBySecret[apitypes.SecretUnreadable]; nodes != nil {
+		lines = append(lines, fmt.Sprintf("The file of -secret on %s cannot be read. A node needs it after the loss of its disk.", sortedNames(nodes)))
 	}
 	if len(o.behind) > 0 {
 		lines = append(lines, fmt.Sprintf("The latest change of tokens and rules has not reached all nodes: %s differs from %s.", o.Node, sortedNames(o.behind)))

@@ -102,6 +102,11 @@ func Run(ctx context.Context, p Process) (err error) {
 		endSigning := keepSigning(d.Config, p.Getenv, d.logger)
 		defer func() { endSigning(err) }()
 	}
+	if d.Config.Secret != "" {
+		watching, stop := context.WithCancel(ctx)
+		defer stop()
+		nc.SecretState = watchSecret(watching, d.Config)
+	}
 	if d.node, err = node.Open(ctx, nc); err != nil {
 		return UsageError{owner.explain(err)}
 	}

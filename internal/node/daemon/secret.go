@@ -1,16 +1,20 @@
 package daemon
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/secret"
 	"github.com/estorajed/estorajed/internal/access/security"
+	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/node/config"
 	"github.com/estorajed/estorajed/internal/store/datadir"
 )
@@ -67,4 +71,33 @@ func (d *daemon) useSecret(directory *datadir.Dir) (*cluster.Auto, error) {
 		Partitions: c.Partitions, Replicas: c.Replicas, MaxVoters: c.MaxVoters,
 		Policy: record.Encode(), PolicyDigest: fmt.Sprintf("%.8x", sha256.Sum256([]byte(record.Text))),
 	}, err
+}
+
+const secretCheckInterval = 2 * time.Second
+
+// watchSecret returns node.Config.SecretState. It reads in the background, so that a disk that hangs holds up no status.
+func watchSecret(ctx context.Context, c config.Config) func() string {
+	var state atomic.Value
+	state.Store(secretState(c))
+	go func() {
+		for range sleep.Every(ctx, secretCheckInterval) {
+			state.Store(secretState(c))
+		}
+	}()
+	return func() string { return state.Load().(string) }
+}
+
+func secretState(c config.Config) string {
+	if info, err := os.Stat(c.Secret); err == nil && info.Mode().Type() == os.ModeNamedPipe { // it can be read only once
+		return apitypes.SecretCurrent
+	}
+	file, err := ReadSecret(c)
+	if err != nil {
+		return apitypes.SecretUnreadable
+	}
+	ca, key, _ := security.ReadCA(c.Certificates)
+	if pin, err := security.CheckCA(ca, key); err == nil && pin != file.Pin {
+		return apitypes.SecretChanged
+	}
+	return apitypes.SecretCurrent
 }
