@@ -35,6 +35,7 @@ type Auto struct {
 	Partitions, Replicas, MaxVoters int
 	Policy                          []byte // the first record
 	PolicyDigest                    string // of its text; founders must agree on it
+	GuessedHost                     bool   // neither -host nor the list gives this node's address
 }
 
 // founding returns the settings that the node proposes, given those that it would insist on in any cluster.

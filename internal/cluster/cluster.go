@@ -147,6 +147,9 @@ type Cluster struct {
 	// predecessorFirstSeen and predecessorLastSeen record when the predecessor was first and last seen alive. The
 	// predecessor is the node that this node is to replace; both have the same name. Only Form uses these fields.
 	predecessorFirstSeen, predecessorLastSeen time.Time
+	// Only Form uses these, too; see awaitReached.
+	isReached      bool
+	firstUnreached time.Time
 
 	mu         sync.Mutex
 	client     *clientv3.Client // nil until a voter's address is known

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"net"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -86,6 +87,7 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 	e.MaxConcurrentStreams = streamsMax
 	e.GRPCKeepAliveMinTime = minPingInterval
 	e.EnableGRPCGateway = false
+	e.UserHandlers = map[string]http.Handler{probeRoute: http.HandlerFunc(serveProbe)}
 	// CompactHashCheck compares the voters' data at each compaction. InitialCorruptCheck, which compares the data at
 	// startup, stays off. A voter answers another voter's startup check only after its own check has finished. So
 	// voters that start together would block each other.

@@ -19,7 +19,7 @@ import (
 // Form makes this node a member of a new cluster or, if Config.Join is set, of an existing one. It returns once the
 // settings are agreed on, all nodes of Config.Initial have registered, and the first ring table exists. If Form is
 // interrupted at any point, it is safe to call it again after a restart. Cluster.Waiting reports the progress. Errors:
-// ctx.Err(), *RefusalError, and any error that prevents the first start of this node's etcd.
+// ctx.Err(), *RefusalError, ErrLocalName, and any error that prevents the first start of this node's etcd.
 func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	if c.survey != nil {
 		defer c.bootstrap.close()
@@ -54,7 +54,7 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 			c.setView(view)
 			c.setWaiting("")
 			return view, self, nil
-		case errors.As(err, &refusal):
+		case errors.As(err, &refusal), errors.Is(err, ErrLocalName):
 			return View{}, Member{}, err
 		}
 		if err := c.checkJoinedExists(ctx); err != nil {

@@ -30,6 +30,9 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keyS
 		if err := checkGuards(c.config.Self, c.guarded(members)); err != nil {
 			return false, err
 		}
+		if err := c.awaitReached(ctx); err != nil {
+			return false, err
+		}
 	}
 	isSuccessor := kv != nil && c.config.isJoining() && old.Directory != c.config.Self.Directory
 	if kv != nil && !isSuccessor {

@@ -73,3 +73,13 @@ func (c *Config) addSelf() error {
 	c.InitialCluster, c.Unlisted = append(slices.Clone(c.InitialCluster), self), true
 	return nil
 }
+
+// GuessesHost reports whether neither -host nor -initialCluster gives this node's address.
+func (c Config) GuessesHost() bool { return c.Unlisted && c.Setting("host").IsDefault() }
+
+// WithHost replaces a guessed host. The node still listens where commands with the same settings look for it.
+func (c Config) WithHost(host string) Config {
+	c.Host, c.InitialCluster = host, slices.Clone(c.InitialCluster)
+	c.InitialCluster[len(c.InitialCluster)-1].Host = host // see addSelf
+	return c
+}

@@ -58,11 +58,23 @@ type daemon struct {
 	logger  hclog.Logger
 	reloads *reloader
 	node    *node.Node
+
+	isNameLocal bool // see cluster.ErrLocalName
 }
 
 // Run runs the node until ctx ends. On SIGHUP it reloads the configuration.
-func Run(ctx context.Context, p Process) (err error) {
-	d := &daemon{Process: p, reloads: newReloader(p.Config, p.ReadConfig)}
+func Run(ctx context.Context, p Process) error {
+	reloads := newReloader(p.Config, p.ReadConfig)
+	err := (&daemon{Process: p, reloads: reloads}).serve(ctx)
+	if errors.Is(err, cluster.ErrLocalName) { // the certificate and all parts have the host, so the node starts anew
+		err = (&daemon{Process: p, reloads: reloads, isNameLocal: true}).serve(ctx)
+	}
+	return err
+}
+
+// serve opens the node, and runs it.
+func (d *daemon) serve(ctx context.Context) (err error) {
+	p := d.Process
 	systemd.SdNotify(false, "STATUS=starting: reading "+textfile.Printable(p.Config.DataPath))
 	tuneRuntime(p.Getenv)
 	metrics := observe.NewMetrics(observe.Build{Version: p.Version, Revision: p.Revision})
@@ -92,7 +104,7 @@ func Run(ctx context.Context, p Process) (err error) {
 			d.logger.Warn("only root can use the data directory", "error", err)
 		}
 	}()
-	nc, err := d.configure(directory)
+	nc, err := d.configure(ctx, directory)
 	if err != nil {
 		directory.Close()
 		return UsageError{owner.explain(err)}
@@ -137,10 +149,13 @@ func (d *daemon) lock() (*datadir.Dir, *token.Tokens, error) {
 	return directory, tokens, err
 }
 
-// configure settles the node's name and its certificates.
-func (d *daemon) configure(directory *datadir.Dir) (nc node.Config, err error) {
+// configure settles the node's name, its host and its certificates.
+func (d *daemon) configure(ctx context.Context, directory *datadir.Dir) (nc node.Config, err error) {
 	hostname, _ := os.Hostname() // "" on error, which matters only if no node name is configured or stored
 	c, err := d.Config.WithName(storedName(directory), hostname)
+	if err == nil {
+		c, err = settleHost(ctx, c, d.isNameLocal)
+	}
 	if err != nil {
 		return nc, err
 	}
@@ -208,6 +223,9 @@ func (d *daemon) classify(err error, owner Owner) error {
 	case err == nil:
 		d.logger.Info("stopped")
 		return nil
+	case errors.Is(err, cluster.ErrLocalName):
+		d.logger.Warn("this node joins under its address; -host chooses another", "why", err)
+		return err
 	case isRefusal && refusal.Removed:
 		return RemovedError{refusal, refusal.Spent}
 	case isRefusal:

@@ -42,6 +42,9 @@ func onStoppedNode(p Process, work func(node.Config) error) (err error) {
 	if c, err = c.WithName(storedName(directory), ""); err != nil {
 		return err
 	}
+	if c, err = settleHost(context.Background(), c, false); err != nil {
+		return err
+	}
 	nc := nodeConfig(c, p.Version)
 	nc.Directory, nc.Logger = directory, hclog.NewNullLogger()
 	if c.UsesPeerTLS() {

@@ -68,7 +68,7 @@ func (d *daemon) useSecret(directory *datadir.Dir) (*cluster.Auto, error) {
 	}
 	record := new(policy.Lost()).Next(file.FirstPolicy(c.AwaitRestore), "estorajed secret", time.Now())
 	return &cluster.Auto{
-		Partitions: c.Partitions, Replicas: c.Replicas, MaxVoters: c.MaxVoters,
+		Partitions: c.Partitions, Replicas: c.Replicas, MaxVoters: c.MaxVoters, GuessedHost: c.GuessesHost(),
 		Policy: record.Encode(), PolicyDigest: fmt.Sprintf("%.8x", sha256.Sum256([]byte(record.Text))),
 	}, err
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -110,66 +109,22 @@ func chooseName(c config.Config, host string) (string, error) {
 
 // chooseHost keeps a stored address only while this machine has it. A container may get another at each start.
 func chooseHost(ctx context.Context, c config.Config, towards string) (string, error) {
-	table, noTable := os.ReadFile("/proc/net/if_inet6")
-	temporary := temporaryAddresses(string(table))
+	temporary, _ := daemon.TemporaryAddresses() // without the table, none is known
 	setting, ip := c.Setting("host"), net.ParseIP(c.Host)
 	switch isTemporary := slices.Contains(temporary, ip.String()); {
 	case isGiven(setting) && isTemporary:
 		return "", daemon.Usagef("%w", setting.WrapError(errors.New("this is a temporary address, which the machine gives up within days: give one that 'ip address' does not call temporary")))
-	case isGiven(setting), setting.InFile() && !isTemporary && (ip == nil || ip.IsLoopback() || len(ownAddresses(ip, 128)) > 0 || isForwarded(c)):
+	case isGiven(setting), setting.InFile() && !isTemporary && (ip == nil || daemon.HasAddress(ip) || isForwarded(c)):
 		return c.Host, nil
 	case towards == "":
 		return privateAddress(temporary)
 	}
-	host, _, _ := net.SplitHostPort(towards)
-	socket.AwaitName(ctx, host)
-	conn, err := net.DialTimeout("udp", towards, dialTimeout) // sends nothing
-	if err != nil {
-		return "", fmt.Errorf("this machine cannot reach %s (%s)", towards, cluster.ExplainUnreachable(err))
-	}
-	defer conn.Close()
-	source := conn.LocalAddr().(*net.UDPAddr).IP
-	if source.To4() != nil || source.IsLoopback() {
-		return source.String(), nil
-	}
-	candidates := []string{source.String()}
-	if slices.Contains(temporary, source.String()) {
-		candidates = slices.DeleteFunc(ownAddresses(source, 64), func(a string) bool { return slices.Contains(temporary, a) })
-	}
-	if len(candidates) != 1 || noTable != nil || source.IsLinkLocalUnicast() {
-		return "", daemon.Usagef("add -host with an address that this machine keeps: it reaches the cluster from %s, which may be a temporary one", source)
-	}
-	return candidates[0], nil
+	return daemon.SourceAddress(ctx, towards)
 }
 
 // isForwarded reports whether -host may be another machine's address, which forwards the ports to this one.
 func isForwarded(c config.Config) bool {
 	return c.Setting("bind").InFile() || c.Setting("bind").OnCommandLine()
-}
-
-// ownAddresses returns this machine's addresses that share so many of 128 bits with ip.
-func ownAddresses(ip net.IP, bits int) (list []string) {
-	mask := net.CIDRMask(bits, 128)
-	addresses, _ := net.InterfaceAddrs() // without them, the user is asked
-	for _, a := range addresses {
-		if n, ok := a.(*net.IPNet); ok && n.IP.To16().Mask(mask).Equal(ip.To16().Mask(mask)) {
-			list = append(list, n.IP.String())
-		}
-	}
-	return list
-}
-
-// temporaryAddresses returns the privacy addresses (RFC 8981) in Linux's table of IPv6 addresses.
-func temporaryAddresses(table string) (list []string) {
-	const flagTemporary = 0x01
-	for line := range strings.Lines(table) {
-		var address []byte
-		var index, length, scope, flags int
-		if _, err := fmt.Sscanf(line, "%x %x %x %x %x", &address, &index, &length, &scope, &flags); err == nil && flags&flagTemporary != 0 {
-			list = append(list, net.IP(address).String())
-		}
-	}
-	return list
 }
 
 // checkHost returns an error unless a connection to host arrives at l. The node reaches its own etcd that way.
