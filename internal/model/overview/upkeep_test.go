@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -23,6 +24,20 @@ func TestAdviceWhenBackupsStopOrACertificateEnds(t *testing.T) {
 		steps := Merge(own, make([]apitypes.Status, 1), now).NextSteps()
 		if len(steps) != min(len(want), 1) || want != "" && !strings.Contains(steps[0].Text, want) {
 			t.Errorf("got %q, want %q", steps, want)
+		}
+	}
+}
+
+func TestTeamSeesOnlyTheAgeOfTheBackup(t *testing.T) {
+	backup := &apitypes.Backup{Host: "vault", OnNode: true, Path: "/srv/all.tar", Keys: 4711}
+	own := apitypes.Status{Node: "h2", Members: []apitypes.Member{{Node: apitypes.Node{Name: "h2"}}}, Upkeep: &apitypes.Upkeep{Backup: backup}}
+	for _, grant := range []string{"team/", ""} {
+		page := ForPage(Sources{Own: own, Now: time.Now()}.Within(func(prefix string) bool { return strings.HasPrefix(prefix, grant) }))
+		text, _ := json.Marshal(page)
+		for _, fact := range []string{"vault", "all.tar", ":4711"} {
+			if strings.Contains(string(text), fact) != (grant == "") || !strings.Contains(page.BackupSummary, "made ") {
+				t.Errorf("%s, for a token that reads %q: %s", fact, grant, text)
+			}
 		}
 	}
 }

@@ -253,3 +253,11 @@ func listFiles(t *testing.T, folder string) string {
 	}
 	return all.String()
 }
+
+func TestInitOnAllInterfacesNamesItsHost(t *testing.T) {
+	t.Parallel()
+	n := newMachines(t, 2).node(1)
+	if out := n.setUp("estorajed init -partitions=16 -bind '*'"); !strings.Contains(out, "serves on "+n.Address()) {
+		t.Errorf("init has printed:\n%s", out)
+	}
+}

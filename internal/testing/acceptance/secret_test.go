@@ -115,6 +115,7 @@ func TestSecretFormsAClusterThatGrowsAndHealsByItself(t *testing.T) {
 	// The volume is not mounted. The node replaces itself, but gets no copies yet.
 	c.node(1).sudo("pause", first.Flags[5])
 	first.stop()
+	c.node(1).awaitOutput("start it with an empty data directory and -secret", "status")
 	first.swapDisk()
 	first.start()
 	first.wantRead(admin, "greeting", http.StatusUnauthorized)
@@ -139,6 +140,12 @@ func TestSecretFormsAClusterThatGrowsAndHealsByItself(t *testing.T) {
 			t.Errorf("the log of %s has a secret", d.Host)
 		}
 	}
+
+	file := strings.TrimPrefix(first.Flags[2], "-secret=")
+	onLaptop(t, export, "rm "+file)
+	first.awaitOutput("node_4 cannot be read", "status")
+	onLaptop(t, export, `"$0" secret -new `+file)
+	first.awaitOutput("node_4 has another CA", "status")
 }
 
 func TestSystemEmptyNodeWaitsForACompleteMajority(t *testing.T) {
