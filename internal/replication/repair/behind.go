@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"slices"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/model/health"
@@ -21,10 +22,15 @@ func (r *Repairer) Owed() (brief, behind []ring.NodeID) {
 	for node, q := range r.hints.queues {
 		switch {
 		case !r.isUp(node) && !isRecent(q.missedAt):
-		case q.result.WasDown, !q.lostAt.IsZero(), !q.began.IsZero() && !isRecent(q.began):
+		case q.result.WasDown, !q.began.IsZero() && !isRecent(q.began):
 			behind = append(behind, node)
 		default:
 			brief = append(brief, node)
+		}
+	}
+	for node, lostAt := range r.hintLostAt {
+		if isRecent(lostAt) && !slices.Contains(behind, node) { // long enough for heartbeats to tell the node
+			behind = append(behind, node)
 		}
 	}
 	return brief, behind

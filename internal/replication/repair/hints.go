@@ -32,7 +32,6 @@ type hintQueue struct {
 	tries    map[key.Key]int // by key: how many replay attempts have failed; see retryOrDrop
 	began    time.Time       // when the replay began
 	missedAt time.Time       // when the replica last missed a write
-	lostAt   time.Time       // when a hint was last dropped that the replica may need
 	result   ReplayResult    // the result so far
 
 	sampled   int       // hints at sampledAt

@@ -113,7 +113,8 @@ type Repairer struct {
 
 	mu         sync.Mutex // guards the fields below
 	hints      hints
-	replaying  map[ring.NodeID]bool // nodes to which hints are being replayed
+	replaying  map[ring.NodeID]bool      // nodes to which hints are being replayed
+	hintLostAt map[ring.NodeID]time.Time // when a hint was last dropped that the node may need
 	schedule   schedule
 	bucket     bucket
 	workedAt   time.Time      // when repair last asked for tokens
@@ -151,7 +152,7 @@ func New(c Config) *Repairer {
 		config: c, listSemaphore: make(chan struct{}, listConcurrency),
 		bytesSemaphore: make(chan struct{}, 1), inFlight: semaphore.NewWeighted(bytesInFlightMax),
 		hints: hints{queues: map[ring.NodeID]*hintQueue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter),
-		filler: filler,
+		hintLostAt: map[ring.NodeID]time.Time{}, filler: filler,
 	}
 }
 
@@ -172,9 +173,9 @@ func (r *Repairer) Run(ctx context.Context) error {
 func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 	r.mu.Lock()
 	kept := r.hints.add(node, k)
-	q := r.hints.queues[node]
-	if q.missedAt = time.Now(); !kept {
-		q.lostAt = q.missedAt
+	r.hints.queues[node].missedAt = time.Now()
+	if !kept {
+		r.hintLostAt[node] = time.Now()
 	}
 	r.mu.Unlock()
 	if r.config.Events.Hinted != nil {

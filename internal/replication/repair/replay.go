@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
-	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
@@ -80,10 +79,7 @@ func (r *Repairer) replayTo(ctx context.Context, node ring.NodeID) {
 		pause = slices.Contains(pauses, true)
 	}
 	r.mu.Lock()
-	var q *hintQueue
-	if time.Since(r.hints.queues[node].lostAt) > health.BriefLag { // until then, heartbeats tell the node to compare
-		q = r.hints.removeIfEmpty(node)
-	}
+	q := r.hints.removeIfEmpty(node)
 	r.mu.Unlock()
 	if q != nil && r.config.Events.HintsReplayed != nil {
 		q.result.Node, q.result.Took = node, time.Since(q.began)
@@ -110,7 +106,7 @@ func (r *Repairer) replayKey(ctx context.Context, node ring.NodeID, k key.Key) (
 	pause = r.hints.recordAttempt(node, k, transferred, err)
 	// A node whose disk refuses writes says so itself, and compares its copies once that ends.
 	if q.result.Failed > dropped && !errors.Is(err, register.ErrFull) && !errors.Is(err, register.ErrFailed) {
-		q.lostAt = time.Now()
+		r.hintLostAt[node] = time.Now()
 	}
 	return pause
 }

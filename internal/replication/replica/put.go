@@ -127,10 +127,17 @@ func (r *Replica) nearestFirst(nodes []ring.NodeID) []ring.NodeID {
 	return slices.SortedStableFunc(slices.Values(nodes), func(a, b ring.NodeID) int { return r.distance(a) - r.distance(b) })
 }
 
+// sourceTimeout is how long a source may take to begin its answer. From then on, the transfer notices a stall itself.
+const sourceTimeout = register.WriteTimeMax
+
 // fetchValue fetches the bytes of rec's value from another replica. Version, length and checksum must match those of
 // rec.
 func (r *Replica) fetchValue(ctx context.Context, from ring.NodeID, k key.Key, rec *register.Record) (register.Value, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silent := time.AfterFunc(sourceTimeout, cancel)
 	remote, body, err := r.fetch(ctx, from, k, rec.Version)
+	silent.Stop()
 	if body != nil {
 		defer body.Close()
 	}
