@@ -54,7 +54,8 @@ func recoverCluster(ctx context.Context, in *invocation) error {
 	}
 	status, err := t.status(ctx)
 	if err == nil {
-		err = t.node.Record(ctx, apitypes.Record{Upkeep: apitypes.Upkeep{RestoredFrom: checked.Origin.Cluster, Backup: describeBackup(in, t, status, checked)}})
+		origin := cmp.Or(checked.Origin.Cluster, unknownCluster)
+		err = t.node.Record(ctx, apitypes.Record{Upkeep: apitypes.Upkeep{RestoredFrom: origin, Backup: describeBackup(in, t, status, checked)}})
 	}
 	if err != nil {
 		return fmt.Errorf("%w; clients still get 503, and this command may be repeated", err)
@@ -70,6 +71,9 @@ func recoverCluster(ctx context.Context, in *invocation) error {
 	_, err = fmt.Fprintf(in.stdout, "The cluster serves the keys of %s. Later writes are lost. Turn the nightly backup on again.\n", checked.Origin.Time.Local().Format(token.EndLayout))
 	return err
 }
+
+// unknownCluster stands for the origin of a backup that names none. The nodes must still know that they were recovered.
+const unknownCluster = "00000000000000000000000000000000"
 
 var backupName = regexp.MustCompile(`(\.tar(\.\w+)?|\.tgz|/*)$`)
 
