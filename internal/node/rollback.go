@@ -183,7 +183,7 @@ func memberNames(members []cluster.Member) string {
 func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *rollback.Probe) error {
 	var witnessSince time.Time
 	for {
-		starting, witness := false, false
+		starting, witness, foreign := false, false, false
 		for _, address := range n.candidateAddresses(m) {
 			attemptCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 			conn, dialErr := socket.Dial(attemptCtx, address)
@@ -206,7 +206,10 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *rollback.Prob
 			} else if err != nil && !starting && n.config.Network != nil && n.config.Network.Distrusts(ctx, address) {
 				reason = address + ": its certificate is from another CA: it is in another cluster, or this node has missed a change of the CA"
 			}
-			s.Reason.Store(&reason)
+			if !foreign { // which says more than a closed port at another address
+				s.Reason.Store(&reason)
+				foreign = errors.Is(err, peer.ErrForeign)
+			}
 			switch {
 			case err == nil:
 				return n.checkProgress(m.Name, progress)

@@ -4,6 +4,7 @@ package acceptance
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -136,11 +137,13 @@ func startSlowCluster(t *testing.T, rate string) *slowCluster {
 
 func (c *slowCluster) awaitGate(node int, args ...string) {
 	c.t.Helper()
+	var refusal error
 	took := poll.Until(c.t, gateTimeout, func() error {
 		_, _, err := c.Nodes[node].Sudo(c.t.Context(), args...)
+		refusal = cmp.Or(err, refusal)
 		return err
 	})
-	c.t.Logf("%s passed after %v", args[:2], took.Round(100*time.Millisecond))
+	c.t.Logf("%s passed after %v; before that: %v", args[:2], took.Round(100*time.Millisecond), refusal)
 }
 
 func (c *slowCluster) put(ctx context.Context, node int, key string, size int) error {
