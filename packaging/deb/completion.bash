@@ -42,7 +42,7 @@ _estorajed() {
 		stat) flags+=' -json -escaped -url -cacert -token-from' next='' ;;
 		cp) flags+=' -overwrite -if-match -ttl -type -escaped -url -cacert -token-from' next='' ;;
 		rm) flags+=' -f -if-match -escaped -url -cacert -token-from' next='' ;;
-		health) flags+=' -url -cacert -token-from' next='' ;;
+		health) flags+=' -settled -url -cacert -token-from' next='' ;;
 		status) flags+=' -watch -json -url -cacert -token-from' next='' ;;
 		top) flags+=' -watch -json -url -cacert -token-from' next='' ;;
 		report) flags+=' -url -cacert -token-from' next='' ;;
