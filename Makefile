@@ -100,7 +100,7 @@ tofu: ## bin/tofu, OpenTofu for make test-clients; the first build takes about f
 	$(call program,tofu,github.com/opentofu/opentofu,$(TOFU),cmd/tofu,-X github.com/opentofu/opentofu/version.dev=no)
 
 image: ## the container image estorajed: the daemon and nothing else (needs Docker); IMAGE=name:tag
-	@mkdir -p bin/image/data
+	@mkdir -p bin/image/data && install -d -m 1777 bin/image/root/tmp
 	@$(MAKE) -s build BINARY=bin/image/estorajed GOOS=linux
 	docker build -q -t '$(IMAGE)' -f packaging/Dockerfile --build-arg VERSION='$(VERSION)' --build-arg REVISION='$(REVISION)' bin/image
 

@@ -26,6 +26,7 @@ x-node: &node
   <<: *service
   image: ${IMAGE:-estorajed}
   stop_grace_period: 30s
+  tmpfs: [/tmp] # for commands
   environment: &node-environment
     <<: *direct
     ESTORAJED_INITIAL_CLUSTER: node1=http://node1:2380,node2=http://node2:2380,node3=http://node3:2380

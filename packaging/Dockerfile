@@ -14,6 +14,8 @@ LABEL org.opencontainers.image.title="estorajed" \
 COPY estorajed /usr/bin/estorajed
 # A new volume inherits the owner of this empty folder.
 COPY --chown=65532:65532 data /data
+# This brings /tmp, for commands. COPY keeps the mode 1777 only of a folder inside its source.
+COPY root /
 # By default a node listens on loopback, which cannot be reached from outside the container.
 ENV ESTORAJED_BIND=*
 USER 65532:65532

@@ -10,6 +10,7 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 30s
   read_only: true
+  tmpfs: [/tmp] # for commands
   cap_drop: [ALL]
   secrets: [cluster]
   environment:

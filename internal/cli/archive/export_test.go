@@ -162,17 +162,16 @@ func TestSorterIsStableAndKeepsLittleOpen(t *testing.T) {
 	}
 }
 
-func TestLongValueIsNotHeldInMemoryIfThereIsATemporaryFolder(t *testing.T) {
+func TestLongValueIsNotHeldInMemory(t *testing.T) {
 	long := strings.Repeat("x", memoryBytesMax+1)
-	for folder, inMemory := range map[string]int{t.TempDir(): 0, "/nonexistent": len(long)} {
-		t.Setenv("TMPDIR", folder)
-		s, err := newSpool(strings.NewReader(long), int64(len(long)))
-		must(t, err)
-		if s.close(); len(s.memory) != inMemory {
-			t.Errorf("with TMPDIR=%s, %d bytes are in memory", folder, len(s.memory))
-		}
+	s, err := newSpool(strings.NewReader(long), int64(len(long)))
+	must(t, err)
+	if s.close(); len(s.memory) != 0 {
+		t.Errorf("%d bytes are in memory", len(s.memory))
 	}
 	t.Setenv("TMPDIR", "/nonexistent")
-	_, err := newSpool(strings.NewReader(""), fallbackBytesMax+1)
+	_, err = newSpool(strings.NewReader(long), int64(len(long)))
+	wantError(t, err, "set TMPDIR")
+	_, err = spoolStream(t.Context(), strings.NewReader(long))
 	wantError(t, err, "set TMPDIR")
 }

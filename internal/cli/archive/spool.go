@@ -11,11 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-const (
-	memoryBytesMax = 1 << 20 // a longer value waits in a temporary file
-	// fallbackBytesMax applies where no temporary file can be made, as in the container image.
-	fallbackBytesMax = 64 << 20
-)
+const memoryBytesMax = 1 << 20 // a longer value waits in a temporary file
 
 var errTooLong = errors.New("the value is longer than 1 GiB, which no node takes; nothing was stored")
 
@@ -31,15 +27,10 @@ type spool struct {
 func newSpool(source io.Reader, size int64) (*spool, error) {
 	s := &spool{size: size}
 	var err error
-	if size > memoryBytesMax {
-		if s.file, err = newTempFile(); err != nil && size > fallbackBytesMax {
-			return nil, err
-		}
-	}
-	if s.file != nil {
-		err = s.fillFile(source)
-	} else {
+	if size <= memoryBytesMax {
 		err = s.fillMemory(source)
+	} else if s.file, err = newTempFile(); err == nil {
+		err = s.fillFile(source)
 	}
 	if err != nil {
 		s.close()
@@ -63,13 +54,9 @@ func spoolStream(ctx context.Context, source io.Reader) (*spool, error) {
 		return s, err
 	}
 	whole := io.MultiReader(bytes.NewReader(head), stream)
-	file, tempErr := newTempFile()
-	if tempErr != nil {
-		s.memory, err = io.ReadAll(io.LimitReader(whole, fallbackBytesMax+1))
-		if s.size = int64(len(s.memory)); s.size > fallbackBytesMax {
-			err = tempErr
-		}
-		return s, err
+	file, err := newTempFile()
+	if err != nil {
+		return nil, err
 	}
 	s = &spool{file: file}
 	if s.size, err = io.Copy(tempWriter{file}, whole); err != nil {

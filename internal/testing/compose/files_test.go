@@ -33,6 +33,7 @@ type service struct {
 	CapDrop     []string `yaml:"cap_drop"`
 	Ports       []string
 	Volumes     []string
+	Tmpfs       []string
 	Environment map[string]string
 }
 
@@ -66,6 +67,18 @@ func TestServicesAreConfined(t *testing.T) {
 		for _, source := range s.mounts() {
 			if _, err := os.Stat(filepath.Join(repoRoot, source)); strings.HasPrefix(source, ".") && err != nil {
 				t.Errorf("%s mounts a missing folder: %v", name, err)
+			}
+		}
+	}
+}
+
+func TestNodesHaveATemporaryFolder(t *testing.T) {
+	for _, path := range []string{"docker-compose.yml", "packaging/compose.yml"} {
+		var file struct{ Services map[string]service }
+		readYAML(t, path, &file)
+		for name, s := range file.Services {
+			if s.mounts()["/data"] != "" && !slices.Contains(s.Tmpfs, "/tmp") {
+				t.Errorf("%s: commands in %s cannot write to /tmp", path, name)
 			}
 		}
 	}
