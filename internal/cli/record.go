@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/security"
+	"github.com/estorajed/estorajed/internal/cli/archive"
 	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/node/config"
@@ -27,6 +28,9 @@ func record(ctx context.Context, in *invocation) error {
 	var err error
 	switch in.words = in.words[1:]; what {
 	case "backup":
+		if in.words[0] == "-" {
+			return usagef("record needs the name of a file or a folder")
+		}
 		if checked, err = checkBackup(ctx, in); err == nil && (checked.Progress.Problems.Load() > 0 || checked.Origin.Selected && checked.Progress.Keys.Load() == 0) {
 			err = errors.New("the backup is not complete, or its prefix has no keys, so it was not recorded")
 		}
@@ -65,8 +69,11 @@ func checkBackup(ctx context.Context, in *invocation) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
-	if j.offline = true; in.words[0] == "-" {
-		return nil, usagef("%s needs the name of a file or a folder", in.command.name)
+	j.offline = true
+	if in.words[0] == "-" && !isTerminal(in.stdin) { // recover reads it again
+		if in.stdin, err = archive.Rereadable(ctx, in.stdin); err != nil {
+			return nil, err
+		}
 	}
 	if err := j.runOnBackup(ctx, in, j.Check); err != nil {
 		return nil, err
@@ -84,6 +91,9 @@ func describeBackup(in *invocation, t *target, s apitypes.Status, checked *job) 
 	}
 	b.OnNode = slices.ContainsFunc(s.Members, func(m apitypes.Member) bool { return m.Name == b.Host })
 	b.Path, _ = filepath.Abs(in.words[0]) // the file has just been read
+	if in.words[0] == "-" {
+		b.Path, b.OnNode = "(standard input)", false
+	}
 	return b
 }
 

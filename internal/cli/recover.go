@@ -84,6 +84,8 @@ func readSavedPolicy(in *invocation) (*policy.Policy, error) {
 	switch {
 	case path == "none":
 		return nil, nil
+	case path == "" && in.words[0] == "-":
+		return nil, usagef("a backup on standard input has no policy beside it: name its file with -policy, or add -policy none, and run 'estorajed policy apply' afterwards")
 	case path == "":
 		path = in.words[0][:backupName.FindStringIndex(in.words[0])[0]] + ".policy.yaml"
 	}

@@ -72,7 +72,7 @@ func OpenTar(ctx context.Context, in io.Reader) (*Tar, error) {
 		if head, _ := stream.Peek(tarfile.HeadBytes); !tarfile.IsZip(head) {
 			return newTar(ctx, stream, 0)
 		}
-		file, err := spoolZip(ctx, stream)
+		file, err := Rereadable(ctx, stream) // a zip file's directory is at its end
 		if err != nil {
 			return nil, err
 		}
@@ -102,14 +102,18 @@ func OpenTar(ctx context.Context, in io.Reader) (*Tar, error) {
 	return open()
 }
 
-// spoolZip copies a zip file into a temporary file, because its directory is at its end.
-func spoolZip(ctx context.Context, stream io.Reader) (*os.File, error) {
+// Rereadable returns the stream as a file, which OpenTar can open again and again. A pipe is copied into a temporary
+// file, which lasts until ctx ends.
+func Rereadable(ctx context.Context, stream io.Reader) (*os.File, error) {
+	if _, _, isFile := extentOfFile(stream); isFile {
+		return stream.(*os.File), nil
+	}
 	file, err := newTempFile()
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { file.Close() })
-	if _, err = io.Copy(tempWriter{file}, stream); err == nil {
+	if _, err = io.Copy(tempWriter{file}, interruptible(ctx, stream)); err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	return file, err

@@ -272,7 +272,7 @@ func TestClusterFromInitIsRecoveredWithItsSecret(t *testing.T) {
 		}
 	}
 	policy := "-policy=" + strings.Replace(backup, ".tar.gz", ".policy.yaml", 1)
-	for text, args := range map[string][]string{"-policy none": {dir + "/empty.tar"}, "has none": {dir + "/empty.tar", policy}, "": {dir + "/cut.tar.gz", policy}} {
+	for text, args := range map[string][]string{"standard input": {"-"}, "-policy none": {dir + "/empty.tar"}, "has none": {dir + "/empty.tar", policy}, "": {dir + "/cut.tar.gz", policy}} {
 		if _, _, err := first.Sudo(t.Context(), append([]string{"recover"}, args...)...); err == nil || !strings.Contains(err.Error(), text) {
 			t.Errorf("recover %s: %v, want a refusal with %q", args, err, text)
 		}
