@@ -31,6 +31,7 @@ contents:
   - {src: packaging/deb/follow, dst: /usr/libexec/estorajed/follow, file_info: {mode: 0755}}
   - {src: packaging/playbook.yml, dst: /usr/share/estorajed/playbook.yml, file_info: {mode: 0644}}
   - {src: packaging/compose.yml, dst: /usr/share/estorajed/compose.yml, file_info: {mode: 0644}}
+  - {src: packaging/statefulset.yml, dst: /usr/share/estorajed/statefulset.yml, file_info: {mode: 0644}}
   - {src: packaging/deb/sysusers.conf, dst: /usr/lib/sysusers.d/estorajed.conf, file_info: {mode: 0644}}
   - {src: packaging/deb/tmpfiles.conf, dst: /usr/lib/tmpfiles.d/estorajed.conf, file_info: {mode: 0644}}
   # tmpfiles.conf copies this file to /etc/estorajed/estorajed.yaml. Everybody edits that copy, so shipping it as a
@@ -58,6 +59,7 @@ contents:
   - {src: ../../../estorajed/haproxy.cfg, dst: /usr/share/doc/estorajed/packaging/haproxy.cfg, type: symlink}
   - {src: ../../../estorajed/playbook.yml, dst: /usr/share/doc/estorajed/packaging/playbook.yml, type: symlink}
   - {src: ../../../estorajed/compose.yml, dst: /usr/share/doc/estorajed/packaging/compose.yml, type: symlink}
+  - {src: ../../../estorajed/statefulset.yml, dst: /usr/share/doc/estorajed/packaging/statefulset.yml, type: symlink}
   - {src: packaging/deb/copyright, dst: /usr/share/doc/estorajed/copyright, file_info: {mode: 0644}}
   - {src: bin/deb/modules.gz, dst: /usr/share/doc/estorajed/modules.gz, file_info: {mode: 0644}}
   - {src: bin/deb/changelog.Debian.gz, dst: /usr/share/doc/estorajed/changelog.Debian.gz, file_info: {mode: 0644}}

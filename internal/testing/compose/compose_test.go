@@ -53,7 +53,6 @@ func TestStackLifecycle(t *testing.T) {
 	if volumes := s.run("sh", "-c", "docker volume ls -q -f name=$COMPOSE_PROJECT_NAME"); volumes != "" {
 		t.Errorf("volumes remain after make clear: %s", volumes)
 	}
-	s.checkSecretTemplate()
 }
 
 // checkFourthNode lets a node join, and waits until it holds partitions.

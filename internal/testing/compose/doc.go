@@ -7,4 +7,6 @@
 // builds from source. It has the same user, paths and command as the official image. Grafana is replaced by a stub that
 // only answers its health check. The test has its own Compose project and ports, so it does not touch a stack that is
 // already running. But while the test runs, do not run `make start` or a second test: either would use the stand-ins.
+//
+// Two more Docker tests need only the nodes' image. They run packaging/compose.yml and packaging/statefulset.yml.
 package compose

@@ -40,7 +40,8 @@ func newStack(t *testing.T) *stack {
 		t.Fatal(err)
 	}
 	urlOf := func(i int) string { return fmt.Sprintf("http://127.0.0.1:%d", ports[i]) }
-	s := &stack{t: t, storeURL: urlOf(0), prometheusURL: urlOf(1), jaegerURL: urlOf(2)}
+	s := newNodeImage(t)
+	s.storeURL, s.prometheusURL, s.jaegerURL = urlOf(0), urlOf(1), urlOf(2)
 
 	for _, image := range standIns() {
 		switch official := services(t)[image.service].Image; {
@@ -56,13 +57,11 @@ func newStack(t *testing.T) *stack {
 	if err := os.WriteFile(override, fmt.Appendf(nil, "services: {grafana: {image: %s}}\n", privateImage("grafana")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.environment = append(os.Environ(),
-		"COMPOSE_FILE=docker-compose.yml:"+override, "COMPOSE_PROJECT_NAME="+project(), "IMAGE="+privateImage("node"),
+	s.environment = append(s.environment,
+		"COMPOSE_FILE=docker-compose.yml:"+override, "COMPOSE_PROJECT_NAME="+project(),
 		fmt.Sprintf("STORE_PORT=%d", ports[0]), fmt.Sprintf("PROMETHEUS_PORT=%d", ports[1]),
 		fmt.Sprintf("JAEGER_PORT=%d", ports[2]), fmt.Sprintf("GRAFANA_PORT=%d", ports[3]),
 	)
-	s.run("make", "-s", "image")
-	removeAfterTest(t, privateImage("node"))
 	size := strings.TrimSpace(s.run("docker", "image", "inspect", "--format={{.Size}}", privateImage("node")))
 	if n, err := strconv.Atoi(size); err != nil || n >= imageBytesMax {
 		t.Errorf("the image has %s bytes, want under %d", size, imageBytesMax)
@@ -74,6 +73,15 @@ func newStack(t *testing.T) *stack {
 		}
 		s.run("packaging/stack.sh", "clear")
 	})
+	return s
+}
+
+// newNodeImage builds only the nodes' image, which is removed after the test.
+func newNodeImage(t *testing.T) *stack {
+	t.Helper()
+	s := &stack{t: t, environment: append(os.Environ(), "IMAGE="+privateImage("node"))}
+	s.run("make", "-s", "image")
+	removeAfterTest(t, privateImage("node"))
 	return s
 }
 
