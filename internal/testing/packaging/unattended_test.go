@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -47,29 +46,6 @@ func TestUnattended(t *testing.T) {
 		{"the CA is changed as printed", u.testChangeOfCA},
 		{"the lost cluster comes back as printed", u.testRecovery},
 	})
-}
-
-// play runs the playbook, and returns how many machines it has changed. In place of SSH, it enters their namespaces.
-func (u *unattended) play(args ...string) (changed int) {
-	u.t.Helper()
-	var inventory, ssh strings.Builder
-	inventory.WriteString("[estorajed]\n")
-	ssh.WriteString("#!/bin/bash\ncase ${@: -2:1} in\n")
-	for _, m := range u.machines {
-		fmt.Fprintf(&inventory, "%s ansible_host=%s ansible_user=root ansible_python_interpreter=/usr/bin/python3\n", m.name(), m.address())
-		fmt.Fprintf(&ssh, "%s) pid=%d;;\n", m.address(), m.initPID)
-	}
-	ssh.WriteString(`esac; exec env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin nsenter -t $pid -m -u -i -n -p -C -r -w sh -c "${@: -1}"`)
-	mustRun(u.t, "sh", "-c", `cd "$0" && echo "$1" >inventory && echo "$2" >ssh && chmod +x ssh`, u.dir, inventory.String(), ssh.String())
-	deb, _ := filepath.Abs(packageFile(oldVersion))
-	out := mustRun(u.t, append([]string{
-		"env", "LC_ALL=C.UTF-8", "ANSIBLE_HOME=" + u.dir, "ANSIBLE_SSH_EXECUTABLE=" + u.dir + "/ssh", "ANSIBLE_PIPELINING=true", "ANSIBLE_SSH_TRANSFER_METHOD=piped",
-		"ansible-playbook", "--diff", "-i", u.dir + "/inventory", repoRoot + "packaging/playbook.yml", "-e", "package=" + deb, "-e", "secret=" + u.dir + "/cluster.secret",
-	}, args...)...)
-	if strings.Contains(out, "esto_admin") || strings.Count(out, " failed=0 ") != len(u.machines) {
-		u.t.Fatalf("the playbook shows the secret, or has left a machine out:\n%s", out)
-	}
-	return len(u.machines) - strings.Count(out, " changed=0 ")
 }
 
 // list returns -initialCluster for the members.
