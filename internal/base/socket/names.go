@@ -21,7 +21,16 @@ const (
 )
 
 // names is shared by the whole process, as DNS is.
-var names = &book{ask: new(net.Resolver).LookupNetIP, entries: map[string]*entry{}}
+var names = &book{ask: askDNS, entries: map[string]*entry{}}
+
+// askDNS says that a name is gone only if DNS says so for each search domain. Package net would hide a failure for one.
+func askDNS(ctx context.Context, network, host string) ([]netip.Addr, error) {
+	addresses, err := new(net.Resolver).LookupNetIP(ctx, network, host)
+	if isNotFound(err) {
+		return (&net.Resolver{StrictErrors: true}).LookupNetIP(ctx, network, host)
+	}
+	return addresses, err
+}
 
 // A book has the last result for each host name.
 type book struct {
