@@ -49,9 +49,6 @@ func recoverCluster(ctx context.Context, in *invocation) error {
 		}
 		return fmt.Errorf("%w; clients still get 503, and this command may be repeated", err)
 	}
-	if err := refuseExtraKeys(ctx, in); err != nil {
-		return err
-	}
 	status, err := t.status(ctx)
 	if err == nil {
 		origin := cmp.Or(checked.Origin.Cluster, unknownCluster)
@@ -59,6 +56,9 @@ func recoverCluster(ctx context.Context, in *invocation) error {
 	}
 	if err != nil {
 		return fmt.Errorf("%w; clients still get 503, and this command may be repeated", err)
+	}
+	if err := refuseExtraKeys(ctx, in); err != nil { // after the record, as the operator may choose to keep them
+		return err
 	}
 	err = editPolicy(ctx, &quiet, t, func(p *policy.Policy) error {
 		*p = *cmp.Or(saved, p)
