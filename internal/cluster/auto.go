@@ -167,25 +167,39 @@ func (c *Cluster) checkJoinedExists(ctx context.Context) error {
 	return refuse("the cluster that %s was waiting to join is gone from all listed nodes: start this node again", c.config.Name)
 }
 
-// awaitCopies returns errWaiting unless a member sees that each partition has a complete majority without the
+// awaitCopies returns errWaiting unless all members that answer see a complete majority of each partition without the
 // predecessor. That node's disk may only be unmounted, and nobody has said that it may be given up.
 func (c *Cluster) awaitCopies(ctx context.Context, members []Member, predecessor Member) error {
-	reason := "no other node says how many copies there are"
-	for _, m := range members {
-		if m.Node == predecessor.Node {
-			continue
-		}
-		switch answer := c.askWithout(ctx, m, predecessor.Name); answer {
-		case apitypes.CompleteWithout:
-			return nil
-		case "":
-		default:
-			reason = m.Name + " says: " + answer
-		}
+	reason := c.missingWithout(ctx, members, predecessor)
+	if reason == "" {
+		return nil
 	}
 	c.setWaiting("waiting to replace the previous %s, until each partition has a complete majority without it (%s): "+
 		"mount this node's old disk, or start the other nodes; -add replaces it without waiting", predecessor.Name, reason)
 	return errWaiting
+}
+
+// missingWithout lets any no win, since a member of an older release does not see all that is missing.
+func (c *Cluster) missingWithout(ctx context.Context, members []Member, predecessor Member) string {
+	answers := make([]string, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		if m.Node != predecessor.Node {
+			wg.Go(func() { answers[i] = c.askWithout(ctx, m, predecessor.Name) })
+		}
+	}
+	wg.Wait()
+	reason := "no other node says how many copies there are"
+	for i, answer := range answers {
+		switch answer {
+		case apitypes.CompleteWithout:
+			reason = ""
+		case "":
+		default:
+			return members[i].Name + " says: " + answer
+		}
+	}
+	return reason
 }
 
 // askWithout returns apitypes.Result.Without, or "" if the member does not tell.

@@ -80,10 +80,12 @@ func (s Status) awaitedVote(self Member, view *View, wanted int) string {
 	seated := 0
 	for _, v := range s.Voters {
 		switch id := memberID(v.id); {
-		case id == self.VoterID && v.Healthy:
-			return ""
-		case id == self.VoterID:
+		case id == self.VoterID && !v.Healthy:
 			return "this node's etcd is not healthy"
+		case id == self.VoterID && len(s.Voters) < min(wanted, votersKept) && len(s.OldReleases) == 0:
+			return "etcd is still adding its voters, and survives no failure yet"
+		case id == self.VoterID:
+			return ""
 		case slices.ContainsFunc(view.Members, func(m Member) bool { return m.VoterID == id }):
 			seated++
 		}

@@ -17,6 +17,7 @@ func TestAwaitedVote(t *testing.T) {
 		{"etcd has no quorum", "123", "---", "leader"},
 		{"its predecessor still has the seat", "012", "++-", "2 of 3 voters"},
 		{"the seat is free", "012", "++", "2 of 3 voters"},
+		{"it is only the second voter", "210", "++", "still adding"},
 		{"it is a learner", "312", "++", "2 of 3 voters"},
 		{"a fourth node is due none", "0123", "++-", ""},
 		{"nor does it wait for a quorum", "0123", "---", ""},

@@ -43,6 +43,7 @@ type parts struct {
 	repair          *repair.Repairer
 	rebalancer      *rebalance.Rebalancer
 	progressAtStart peer.Progress // lets peers detect that the data directory is an older copy
+	refusesWrites   atomic.Bool   // see Node.watchMissedWrites
 	observedPeers   sync.Map      // ring.NodeID → coordinator.Peer; caches the instrumented connections
 }
 

@@ -138,7 +138,7 @@ func (p repairPeer) List(ctx context.Context, l inventory.ListRequest) (inventor
 func (p *parts) notePeerLoss(events peer.Events) peer.Events {
 	observe := events.Down
 	events.Down = func(node ring.NodeID, reason string, cause error) {
-		p.repair.FellBehind() // only that peer knew which of its writes this node lacks
+		p.compareAfterLoss()
 		p.hub.ConnectionEnded()
 		if observe != nil {
 			observe(node, reason, cause)

@@ -42,22 +42,38 @@ func (n *Node) report() health.Report {
 	return s
 }
 
-// watchMissedWrites tells repair when this node has missed writes although it kept running. That happens while it is
-// frozen or cut off from a peer, which the peer then reports, and while it refuses writes.
+// watchMissedWrites tells repair when this node may miss writes although it keeps running. That is so while a node
+// reports it, while a node that runs cannot report it, and while this node refuses writes.
 func (n *Node) watchMissedWrites(ctx context.Context) error {
-	p := n.parts.Load()
-	wasRefusing := false
-	for range sleep.Every(ctx, peer.HeartbeatInterval/2) {
-		refusing := n.fullDetector.full(p.store.Status(), time.Now()) || p.replica.Unfit() != nil
-		if wasRefusing && !refusing {
+	p, allHeardAt := n.parts.Load(), time.Now()
+	for now := range sleep.Every(ctx, peer.HeartbeatInterval/2) {
+		stored := p.store.Status()
+		refusing := n.fullDetector.full(stored, now) || stored.Failed != nil || p.replica.Unfit() != nil
+		if wasRefusing := p.refusesWrites.Swap(refusing); wasRefusing && !refusing {
 			p.repair.FellBehind()
 		}
-		wasRefusing = refusing
-		_, behind := p.repair.Owed()
-		for _, s := range p.peers.Status() {
-			behind = append(behind, s.Report.Behind...)
+		facts := n.clusterFacts(n.view.Load())
+		if len(facts.Unheard()) == 0 {
+			allHeardAt = now
 		}
-		p.repair.SetBehind(slices.Contains(behind, n.identity.Node))
+		behind := now.Sub(allHeardAt) > health.BriefLag // nodes notice a start or a stop at slightly different times
+		for _, r := range facts.Reports {
+			behind = behind || slices.Contains(r.Behind, n.identity.Node)
+		}
+		p.repair.SetBehind(behind)
 	}
 	return nil
+}
+
+// compareAfterLoss makes the survivors of a lost peer compare their copies. Only that peer knew which of its writes
+// they lack.
+func (p *parts) compareAfterLoss() {
+	if !p.refusesWrites.Load() { // otherwise the copies do not count anyway, and are compared afterwards
+		p.repair.FellBehind()
+	}
+	for _, s := range p.peers.Status() {
+		if s.Up && !s.Compares {
+			p.repair.ReportBehind(s.Node)
+		}
+	}
 }

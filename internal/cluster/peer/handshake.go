@@ -67,8 +67,8 @@ func (p *Peers) handshake(to ring.NodeID, wantStart uint64) *wire.Hello {
 	return &wire.Hello{
 		Known: known.encode(), Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
 		Release: p.config.Version, To: uint32(to), ToStart: wantStart, Life: p.config.IncarnationID, Lineage: true, Scan: true, Status: true, Policy: true, Paced: true,
-		MemberSince: p.config.MemberSince,
-		Past:        &wire.Past{Start: p.config.InitialProgress.Start, Life: p.config.InitialProgress.IncarnationID, Mark: p.config.InitialProgress.LSN, Epoch: p.config.InitialProgress.Epoch},
+		MemberSince: p.config.MemberSince, Compares: true,
+		Past: &wire.Past{Start: p.config.InitialProgress.Start, Life: p.config.InitialProgress.IncarnationID, Mark: p.config.InitialProgress.LSN, Epoch: p.config.InitialProgress.Epoch},
 	}
 }
 

@@ -261,18 +261,19 @@ func (p *Peers) Close() {
 
 // A Status describes one peer.
 type Status struct {
-	Node    ring.NodeID
-	Up      bool          // there is a session
-	Ready   bool          // the peer says that it takes requests; false while it is down
-	Epoch   uint64        // ring epoch that the peer last reported
-	RTT     time.Duration // smoothed round-trip time of heartbeats
-	Queue   int           // envelopes that wait to be sent
-	Pending int           // operations that wait for their answer
-	Streams int           // long values in transfer
-	Since   time.Time     // when Up last changed
-	Lossy   bool          // large packets are lost, in either direction
-	Foreign bool          // a node of another cluster answers at the peer's address
-	Report  health.Report // all that the peer last said of itself; zero while it is down
+	Node     ring.NodeID
+	Up       bool          // there is a session
+	Ready    bool          // the peer says that it takes requests; false while it is down
+	Epoch    uint64        // ring epoch that the peer last reported
+	RTT      time.Duration // smoothed round-trip time of heartbeats
+	Queue    int           // envelopes that wait to be sent
+	Pending  int           // operations that wait for their answer
+	Streams  int           // long values in transfer
+	Since    time.Time     // when Up last changed
+	Lossy    bool          // large packets are lost, in either direction
+	Compares bool          // the peer is up, and its release compares its copies when it loses another node
+	Foreign  bool          // a node of another cluster answers at the peer's address
+	Report   health.Report // all that the peer last said of itself; zero while it is down
 }
 
 // Status describes every peer that Peers.To has returned, sorted by node number.
@@ -365,7 +366,7 @@ func (p *Peer) status() Status {
 	if sess := st.session; sess != nil {
 		state := sess.state()
 		s.Up, s.Ready, s.Epoch, s.RTT = true, state.Ready, state.Epoch, time.Duration(sess.rtt.Load())
-		s.Report = state
+		s.Report, s.Compares = state, sess.handshake.GetCompares()
 		s.Queue, _ = sess.outbox.queued()
 		s.Pending, s.Streams = sess.countInFlight()
 	}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/model/ring"
@@ -43,4 +44,16 @@ func (c Cluster) Undecided() bool {
 	lenient := c
 	lenient.Asked = time.Time{}
 	return len(c.Behind()) > len(lenient.Behind())
+}
+
+// Unheard returns the nodes that others reach, but whose reports do not arrive here. They may be taking writes.
+func (c Cluster) Unheard() (nodes []ring.NodeID) {
+	for _, r := range c.Reports {
+		for _, p := range r.Paths {
+			if _, isMember := c.member(p.Node); isMember && p.RTT > 0 && !c.isUp(p.Node) && !slices.Contains(nodes, p.Node) {
+				nodes = append(nodes, p.Node)
+			}
+		}
+	}
+	return nodes
 }

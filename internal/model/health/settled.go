@@ -23,18 +23,13 @@ func (c Cluster) Unsettled(a Arrival) string {
 }
 
 func (c Cluster) missingLinks(self ring.NodeID) string {
-	var from, to []ring.NodeID
+	var from []ring.NodeID
 	for node, r := range c.Reports {
 		if slices.Contains(r.Unreachable, self) {
 			from = append(from, node)
 		}
-		for _, p := range r.Paths {
-			if p.RTT > 0 && !c.isUp(p.Node) && !slices.Contains(to, p.Node) {
-				to = append(to, p.Node)
-			}
-		}
 	}
-	switch {
+	switch to := c.Unheard(); {
 	case len(from) > 0:
 		return And(c.Names(from)) + " cannot reach this node"
 	case len(to) > 0:

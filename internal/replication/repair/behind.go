@@ -36,7 +36,14 @@ func (r *Repairer) Owed() (brief, behind []ring.NodeID) {
 	return brief, behind
 }
 
-// SetBehind notes whether any node reports this one as behind. Its copies are incomplete meanwhile, and until a
+// ReportBehind makes Owed name a node for a moment, as if a hint for it were lost.
+func (r *Repairer) ReportBehind(node ring.NodeID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hintLostAt[node] = time.Now()
+}
+
+// SetBehind notes whether this node may be missing writes right now. Its copies are incomplete meanwhile, and until a
 // comparison that begins afterwards.
 func (r *Repairer) SetBehind(behind bool) {
 	r.mu.Lock()

@@ -308,4 +308,12 @@ func (d drillCluster) awaitNamed(drill faultDrill) {
 	if answer, err := d.command("plan", "stop", outsider); err == nil || !strings.Contains(answer, "must not be stopped now") {
 		d.t.Errorf("plan stop %s: %s", outsider, answer)
 	}
+	if strings.Contains(drill.words, "each other") { // node_2 misses the writes of node_3, and cannot hear of it
+		poll.Until(d.t, namedWithin, func() error {
+			if answer := d.get(1, "/_ready?without=node_3"); !strings.Contains(answer, `"without":"All keys can be served; `) {
+				return errors.New(answer)
+			}
+			return nil
+		})
+	}
 }

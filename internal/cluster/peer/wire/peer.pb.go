@@ -229,6 +229,7 @@ type Hello struct {
 	// The sender paces long values itself (Staging.paced, Wanted.limit), and an accept waits there for its upload.
 	Paced         bool  `protobuf:"varint,17,opt,name=paced,proto3" json:"paced,omitempty"`
 	MemberSince   int64 `protobuf:"varint,18,opt,name=member_since,json=memberSince,proto3" json:"member_since,omitempty"` // when the sender founded or joined its cluster, in Unix milliseconds; 0 if unknown
+	Compares      bool  `protobuf:"varint,19,opt,name=compares,proto3" json:"compares,omitempty"`                          // the sender compares its copies by itself when it loses a peer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -387,6 +388,13 @@ func (x *Hello) GetMemberSince() int64 {
 		return x.MemberSince
 	}
 	return 0
+}
+
+func (x *Hello) GetCompares() bool {
+	if x != nil {
+		return x.Compares
+	}
+	return false
 }
 
 // A Past tells how up to date a node's data directory was at startup (peer.Progress). A directory that is behind the
@@ -3372,7 +3380,7 @@ var File_internal_cluster_peer_wire_peer_proto protoreflect.FileDescriptor
 
 const file_internal_cluster_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
-	"%internal/cluster/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xf6\x03\n" +
+	"%internal/cluster/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\x92\x04\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3392,7 +3400,8 @@ const file_internal_cluster_peer_wire_peer_proto_rawDesc = "" +
 	"\x06policy\x18\x0f \x01(\bR\x06policy\x12.\n" +
 	"\x05known\x18\x10 \x01(\v2\x18.estorajed.peer.v1.HeardR\x05known\x12\x14\n" +
 	"\x05paced\x18\x11 \x01(\bR\x05paced\x12!\n" +
-	"\fmember_since\x18\x12 \x01(\x03R\vmemberSince\"Z\n" +
+	"\fmember_since\x18\x12 \x01(\x03R\vmemberSince\x12\x1a\n" +
+	"\bcompares\x18\x13 \x01(\bR\bcompares\"Z\n" +
 	"\x04Past\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04life\x18\x02 \x01(\tR\x04life\x12\x12\n" +
