@@ -173,6 +173,9 @@ func TestNoCommandOfTheManualCanEmptyAFile(t *testing.T) {
 	risky := regexp.MustCompile(`(?m)\bestorajed [a-z][^\n\x60|;&#]*( >[^>&/]| >/[^d]|\| *(sudo )?(tee|install|gzip)).*`)
 	for _, page := range slices.Concat(repoFiles(t, manualPages), repoFiles(t, "dashboards/*.md"), []string{"README.md", "packaging/README.md"}) {
 		for _, line := range risky.FindAllString(repoText(t, page), -1) {
+			if strings.Contains(line, " >part && mv part ") { // a command in a container cannot write the host's files
+				continue
+			}
 			t.Errorf("%s: use the command's own way to write a file: %s", page, line)
 		}
 	}
