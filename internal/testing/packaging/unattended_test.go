@@ -119,6 +119,9 @@ func (u *unattended) during(step func(n int) error, work func()) {
 			return
 		}
 		for _, m := range append([]*machine{u.h9}, u.machines...) {
+			if m == nil { // the test has no balancer
+				continue
+			}
 			out, _ := m.tryRun("journalctl", "-o", "short-precise", "-u", "estorajed*", "-u", "caddy", fmt.Sprint("--since=@", failed.Unix()-10), fmt.Sprint("--until=@", failed.Unix()+3))
 			u.t.Logf("the journal of %s at that time:\n%s", m.name(), out)
 		}
