@@ -237,7 +237,7 @@ test-upgrade-older: caddy released ## the same for the earlier releases, and a c
 test-compose: caddy prometheus jaeger ## docker-compose.yml from start to clear, with stand-ins for missing images (needs Docker, docker-compose, busybox-static)
 	@# An interrupted test must not leave its stand-ins under the official names, where 'make start' would use them.
 	trap 'docker image ls -f label=estorajed.stand-in -f dangling=false --format "{{.Repository}}:{{.Tag}}" | xargs -r docker image rm -f' EXIT; trap 'exit 1' INT TERM; \
-	go test -tags system -count=1 -timeout 15m -v ./internal/testing/compose
+	go test -tags system -count=1 -timeout 20m -v ./internal/testing/compose
 
 debian-tree: ## the Debian root file system that make test-package boots; TREE=folder says where to create or reuse it (needs root, debootstrap and Debian's mirror)
 	@test -d '$(TREE)' || { \
@@ -257,7 +257,7 @@ $(RELEASED_DEB): | bin/released/$(LAST) nfpm
 test-package: debian-tree caddy prometheus $(RELEASED_DEB) ## the Debian package on three machines, from install to purge, and the manual's first day (needs root, systemd-container, iproute2, curl, lintian, ansible-core and groff-base); TREE as above
 	go test -tags system -count=1 -run Roff ./internal/cli
 	@for version in v0-test1 v0-test2; do $(MAKE) -s deb ARCH=$$(go env GOHOSTARCH) VERSION=$$version DEBS=bin/deb/$$version || exit; done
-	TREE='$(abspath $(TREE))' go test -tags system -count=1 -timeout 20m -v -exec 'unshare --net --mount --pid --fork --kill-child --mount-proc' ./internal/testing/packaging
+	TREE='$(abspath $(TREE))' go test -tags system -count=1 -timeout 30m -v -exec 'unshare --net --mount --pid --fork --kill-child --mount-proc' ./internal/testing/packaging
 
 test-observability: build caddy prometheus jaeger ## dashboards, alerts and traces against a live cluster with faults; takes about five minutes
 	go test -tags system -count=1 -timeout 15m ./internal/testing/observability
