@@ -27,7 +27,8 @@
     package_copy: /var/cache/estorajed{{ '-check' if ansible_check_mode else '' }}.deb
     patience: "{{ wait_seconds | default(1800) }}"
     takes_turns: "{{ node.stdout == 'member' and not restart_together | default(false) | bool }}"
-    needs_start: "{{ node.stdout != 'member' or new_package is changed or new_settings is changed }}"
+    lacks_settings: "{{ new_settings is changed or unread_settings is changed }}"
+    needs_start: "{{ node.stdout != 'member' or new_package is changed or lacks_settings | bool }}"
     way_out: >-
       See 'estorajed status'. If only this change can mend the nodes, add '-e restart_together=true', and choose them
       with --limit. Requests may then fail.
@@ -72,6 +73,13 @@
       ansible.builtin.copy: &settings {content: "{{ settings_text }}", dest: /etc/estorajed/estorajed.yaml, mode: "0644"}
       register: new_settings
       check_mode: true
+    - name: See whether an earlier run has written the settings, and ended before the restart # each start writes 'identity'
+      ansible.builtin.command: find /etc/estorajed/estorajed.yaml -newer {{ all_settings.dataPath | quote }}/identity
+      register: unread_settings
+      when: node.stdout == 'member'
+      check_mode: false
+      failed_when: false
+      changed_when: unread_settings.stdout != ''
     - name: Sort the node
       ansible.builtin.group_by: {key: "estorajed_{{ 'in_turn' if takes_turns | bool else 'together' }}"}
       changed_when: false
@@ -146,7 +154,7 @@
       ansible.builtin.systemd:
         name: estorajed
         enabled: true
-        state: "{{ 'restarted' if new_settings is changed and new_package is not changed else 'started' }}"
+        state: "{{ 'restarted' if lacks_settings | bool and new_package is not changed else 'started' }}"
 
     - name: Wait for the node
       when: not ansible_check_mode

@@ -54,6 +54,10 @@ func (u *unattended) testDryRuns() {
 	u.wantDryRun("would restart", withPackage(newVersion))
 	u.wantDryRun("would restart", withSetting("log-format", "json"))
 	u.wantFailure("-log-format", "--check", withSetting("log-format", "poetry"))
+	for _, m := range u.machines { // as after a run that was cut short
+		m.run("touch", "/etc/estorajed/estorajed.yaml")
+	}
+	u.wantDryRun("would restart")
 }
 
 func (u *unattended) testMissedProbes() {
