@@ -19,7 +19,8 @@ COPY root /
 # By default a node listens on loopback, which cannot be reached from outside the container.
 ENV ESTORAJED_BIND=*
 USER 65532:65532
-VOLUME /data
+# As a volume, /tmp is writable also in a read-only container that has no tmpfs.
+VOLUME /data /tmp
 EXPOSE 8000
 HEALTHCHECK --interval=5s --timeout=3s --start-period=60s CMD ["/usr/bin/estorajed", "health"]
 ENTRYPOINT ["/usr/bin/estorajed"]
