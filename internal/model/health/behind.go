@@ -11,7 +11,7 @@ import (
 //
 //   - The coordinator of a write knows which replicas lack it (Report.Behind, Report.Lags).
 //   - The node knows which partitions it has not compared since it may have missed writes (Report.Incomplete). That
-//     includes the death of any peer, which takes its knowledge with it.
+//     includes the death of any peer, which takes its knowledge with it, and a cut link, which hides that knowledge.
 //
 // The verdict and all gates get both from Cluster.conditions.
 

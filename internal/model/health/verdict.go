@@ -165,7 +165,7 @@ func (v Verdict) cause(node ring.NodeID, part int, health ring.Health) string {
 		return "damaged copies"
 	case !c.Incomplete.Has(part) && !c.Behind || health == ring.Unavailable: // a node that is cut off doubts all its copies
 		return ""
-	case v.isBlamed(node, Fault.isInLinks):
+	case slices.ContainsFunc(v.Faults, func(f Fault) bool { return f.Cuts(v.Name(node)) }):
 		return "broken links"
 	}
 	return "still copying"

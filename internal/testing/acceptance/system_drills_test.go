@@ -239,7 +239,8 @@ func (d drillCluster) get(i int, path string) string {
 	api := d.client(i, 1).API
 	defer api.CloseIdleConnections()
 	api.Timeout = 5 * time.Second
-	resp, err := api.Call(context.Background(), client.Request{Path: path})
+	u, _ := url.Parse(path) // a constant
+	resp, err := api.Call(context.Background(), client.Request{Path: u.Path, Query: u.Query()})
 	if err != nil {
 		return err.Error()
 	}
