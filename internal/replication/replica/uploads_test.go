@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,26 +47,59 @@ func TestAcceptThatOvertakesItsUpload(t *testing.T) {
 	}
 }
 
-func TestOnlyAnOverwriteInterruptsAFetch(t *testing.T) {
-	for overwrite, want := range map[bool]time.Duration{true: time.Second, false: time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
-			d := driver{t, replica.New(replica.Config{
-				Node: 1, Store: &replicatest.Store{}, Epoch: func(key.Key) uint64 { return 1 },
-				Fetch: func(ctx context.Context, _ ring.NodeID, _ key.Key, _ register.Stamp) (register.Record, io.ReadCloser, error) {
-					_ = sleep.For(ctx, time.Minute)
-					return register.Record{}, nil, register.ErrUnreachable
-				},
-			})}
-			rec := valueRecord(d.stamp())
-			rec.Value = register.Value{Length: 1 << 30}
+// slowSource returns a replica whose source answers after a delay. Each transfer then breaks after a minute.
+func slowSource(t *testing.T, delay time.Duration) (d driver, fetches *atomic.Int32) {
+	fetches = new(atomic.Int32)
+	return driver{t, replica.New(replica.Config{
+		Node: 1, Store: &replicatest.Store{}, Epoch: func(key.Key) uint64 { return 1 },
+		Fetch: func(ctx context.Context, _ ring.NodeID, _ key.Key, version register.Stamp) (register.Record, io.ReadCloser, error) {
+			fetches.Add(1)
+			if err := sleep.For(ctx, delay); err != nil {
+				return register.Record{}, nil, err
+			}
+			body, w := io.Pipe()
 			go func() {
-				_, _ = d.Ask(t.Context(), "k", register.Message{Epoch: 1, Phase: register.Accept, Record: rec, Sources: []ring.NodeID{2}})
+				_ = sleep.For(ctx, time.Minute)
+				w.CloseWithError(register.ErrUnreachable)
 			}()
-			synctest.Wait()
+			return register.Record{Version: version}, body, nil
+		},
+	})}, fetches
+}
+
+func (d driver) beginFetch(k key.Key) {
+	rec := valueRecord(d.stamp())
+	rec.Value = register.Value{Length: 1 << 20}
+	go func() {
+		_, _ = d.Ask(d.Context(), k, register.Message{Epoch: 1, Phase: register.Accept, Record: rec, Sources: []ring.NodeID{2}})
+	}()
+	synctest.Wait()
+}
+
+func TestOnlyAnOverwriteOrASilentSourceInterruptsAFetch(t *testing.T) {
+	for _, tc := range []struct {
+		overwrite   bool
+		delay, want time.Duration
+	}{{true, 0, time.Second}, {false, 0, time.Minute}, {false, time.Hour, register.WriteTimeMax}} {
+		synctest.Test(t, func(t *testing.T) {
+			d, _ := slowSource(t, tc.delay)
+			d.beginFetch("k")
 			began := time.Now()
-			if d.ask("k", register.Message{Phase: register.Prepare, Ballot: d.stamp(), Unconditional: overwrite}); time.Since(began) != want {
-				t.Errorf("overwrite %v: the prepare took %v, want %v", overwrite, time.Since(began), want)
+			if d.ask("k", register.Message{Phase: register.Prepare, Ballot: d.stamp(), Unconditional: tc.overwrite}); time.Since(began) != tc.want {
+				t.Errorf("%+v: the prepare took %v", tc, time.Since(began))
 			}
 		})
 	}
+}
+
+func TestFewFetchesShareTheLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, fetches := slowSource(t, 0)
+		for _, k := range "abcdefgh" {
+			d.beginFetch(key.Key(k))
+		}
+		if n := fetches.Load(); n != 4 {
+			t.Errorf("%d fetches run, want 4", n)
+		}
+	})
 }
