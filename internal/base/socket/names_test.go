@@ -27,6 +27,7 @@ func TestSlowOrDeadDNSHoldsUpOnlyTheFirstAttempt(t *testing.T) {
 			{"a name that is gone has no address", 0, "gone", "[]"},
 			{"it may return", 0, "10.0.0.4", "[10.0.0.4]"},
 		} {
+			synctest.Wait() // the lookup of the step before has read b.ask
 			b.ask = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
 				time.Sleep(step.delay)
 				if a, err := netip.ParseAddr(step.answer); err == nil && ctx.Err() == nil {
