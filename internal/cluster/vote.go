@@ -80,6 +80,8 @@ func (s Status) awaitedVote(self Member, view *View, wanted int) string {
 	seated := 0
 	for _, v := range s.Voters {
 		switch id := memberID(v.id); {
+		case v.id == 0:
+			return "this node has not read etcd's list of voters yet"
 		case id == self.VoterID && !v.Healthy:
 			return "this node's etcd is not healthy"
 		case id == self.VoterID && len(s.Voters) < min(wanted, votersKept) && len(s.OldReleases) == 0:

@@ -36,3 +36,10 @@ func TestAwaitedVote(t *testing.T) {
 		}
 	}
 }
+
+func TestVotersAreNotCountedBeforeTheirListIsRead(t *testing.T) {
+	s, self := Status{Connected: true, HasLeader: true, Voters: []Voter{{Healthy: true}}}, Member{VoterID: noVote}
+	if got := s.awaitedVote(self, &View{Members: []Member{self}}, 1); !strings.Contains(got, "has not read") {
+		t.Errorf("got %q", got)
+	}
+}
