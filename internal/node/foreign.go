@@ -86,11 +86,11 @@ func (n *Node) onForeignCall(call peer.ForeignCall) {
 // foreignWarnings names the other clusters that this node has met, and the risk that one forms.
 func (n *Node) foreignWarnings(view *cluster.View) (warnings []string) {
 	if call := n.foreign.latest.Load(); call != nil && time.Since(call.at) < foreignCallValidFor {
-		warnings = append(warnings, fmt.Sprintf("%s refuses the calls of %.64q, a node of another cluster. Stop that node, or keep it away from the clients.", n.identity.Name, call.Name))
+		warnings = append(warnings, fmt.Sprintf("%s refuses the calls of %.64q, a node of another cluster. Check which cluster has your keys, and let clients reach only that one.", n.identity.Name, call.Name))
 	}
 	for _, p := range n.parts.Load().peers.Status() {
 		if p.Foreign {
-			warnings = append(warnings, fmt.Sprintf("A node of another cluster answers at the address of %s. Keep it away from the clients, and run 'estorajed health' there.", view.NameOf(p.Node)))
+			warnings = append(warnings, fmt.Sprintf("A node of another cluster answers at the address of %s. Run 'estorajed health' there.", view.NameOf(p.Node)))
 		}
 	}
 	if seed := n.config.SoleSeed; seed != "" && len(view.Members) > 1 {
