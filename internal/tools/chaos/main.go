@@ -148,36 +148,19 @@ func (o options) runChild(ctx context.Context, out io.Writer) error {
 	if err := makeNetwork(o.nodes); err != nil {
 		return err
 	}
-	access, err := newAccess(o.dir)
+	c, err := o.newCampaign(out)
 	if err != nil {
 		return err
 	}
-	members, err := newMembers(o.daemon, o.dir, o.nodes, access)
-	if err != nil {
-		return err
+	endpoints := []harness.Server{c.balancer}
+	for _, m := range c.members {
+		endpoints = append(endpoints, m)
 	}
-	var servers []harness.Server
-	var upstreams []string
-	for _, m := range members {
-		servers = append(servers, m)
-		upstreams = append(upstreams, m.Address())
-	}
-	balancer, err := harness.NewBalancer(o.caddy, o.caddyfilePath, filepath.Join(o.dir, "caddy"), 0, upstreams...)
-	if err != nil {
-		return err
-	}
-	steps := newSchedule(o.seed, o.nodes, o.only, o.part)
-	c := &campaign{
-		targets: targets{members: members, balancer: guardedBalancer{balancer, access}, tracers: map[int]*harness.SyscallInjector{}, damage: newDamageLog()},
-		dir:     o.dir, out: out, seed: o.seed, report: newReport(o.seed, o.nodes),
-	}
-	c.logf = c.printf
 	for i := range ledgerClients {
-		endpoints := append([]harness.Server{c.balancer}, servers...)
 		c.ledgers = append(c.ledgers, harness.NewLedgerClient(endpoints, fmt.Sprintf("cold/%d/", i), ledgerKeys, clientTimeout, c.newRNG(i, 3), c.requestRecorder(false, true)))
 		c.ledgers[i].Lists = true
 	}
-	err = c.run(ctx, steps, time.Duration(o.seconds)*time.Second)
+	err = c.run(ctx, newSchedule(o.seed, o.nodes, o.only, o.part), time.Duration(o.seconds)*time.Second)
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
 	}
@@ -190,4 +173,30 @@ func (o options) runChild(ctx context.Context, out io.Writer) error {
 		return errors.New("the product violated a guarantee; see BROKEN in the report")
 	}
 	return nil
+}
+
+// newCampaign configures the nodes and the balancer in o.dir. It starts nothing.
+func (o options) newCampaign(out io.Writer) (*campaign, error) {
+	access, err := newAccess(o.dir)
+	if err != nil {
+		return nil, err
+	}
+	members, err := newMembers(o.daemon, o.dir, o.nodes, access)
+	if err != nil {
+		return nil, err
+	}
+	var upstreams []string
+	for _, m := range members {
+		upstreams = append(upstreams, m.Address())
+	}
+	balancer, err := harness.NewBalancer(o.caddy, o.caddyfilePath, filepath.Join(o.dir, "caddy"), 0, upstreams...)
+	if err != nil {
+		return nil, err
+	}
+	c := &campaign{
+		targets: targets{members: members, balancer: guardedBalancer{balancer, access}, tracers: map[int]*harness.SyscallInjector{}, damage: newDamageLog()},
+		dir:     o.dir, out: out, seed: o.seed, report: newReport(o.seed, o.nodes),
+	}
+	c.logf = c.printf
+	return c, nil
 }

@@ -119,9 +119,14 @@ const (
 
 // runSubcommand runs "estorajed <subcommand> <node name>", for example to drain or remove the node.
 func (m *member) runSubcommand(ctx context.Context, subcommand string) error {
-	args := append(nsenterPrefix(m.index), "env", "ESTORAJED_TOKEN="+m.Token(), m.Binary, subcommand, m.String())
+	return m.runCLI(ctx, subcommand, m.String())
+}
+
+// runCLI runs "estorajed <words>" on the node's machine.
+func (m *member) runCLI(ctx context.Context, words ...string) error {
+	args := slices.Concat(nsenterPrefix(m.index), []string{"env", "ESTORAJED_TOKEN=" + m.Token(), m.Binary}, words)
 	if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
-		return violationf("%s %s: %w: %s", subcommand, m, err, out)
+		return violationf("%s: %w: %s", strings.Join(words, " "), err, out)
 	}
 	return nil
 }
