@@ -1,6 +1,7 @@
 # Recording rules for the service level objectives, and one alert for each state in which an operator must act.
 #
 # Severities: 'page' means act now, as clients get errors or data may be lost; 'ticket' means act today.
+# One bad node is a ticket, as long as the others serve all keys and the balancer can leave it out.
 # Every alert has a section in ../RUNBOOK.md and a panel in Grafana.
 #
 # One cause can fire several alerts. For example, when a node is down, its keys also lack a copy. Each expression
@@ -24,21 +25,25 @@ groups:
         expr: sum by (job) (rate(estorajed_http_requests_total{route="/{key}"}[5m]))
       - record: estorajed:slo_errors:rate5m
         expr: sum by (job) (rate(estorajed_http_requests_total{route="/{key}",code=~"5..",code!="501"}[5m]))
-      - record: estorajed:slo_operations:rate5m
+      - record: estorajed:node_operations:rate5m
         expr: |
-          sum by (job) (rate(estorajed_coordinator_op_duration_seconds_count{op="get"}[5m]))
-            + sum by (job) (rate(estorajed_coordinator_quorum_duration_seconds_count{phase="accept"}[5m]))
-            + sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_count[5m]))
-            - sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_bucket{le="0.25"}[5m]))
+          sum by (job, instance) (rate(estorajed_coordinator_op_duration_seconds_count{op="get"}[5m]))
+            + sum by (job, instance) (rate(estorajed_coordinator_quorum_duration_seconds_count{phase="accept"}[5m]))
+            + sum by (job, instance) (rate(estorajed_coordinator_turn_wait_seconds_count[5m]))
+            - sum by (job, instance) (rate(estorajed_coordinator_turn_wait_seconds_bucket{le="0.25"}[5m]))
             + (
-              sum by (job) (rate(estorajed_coordinator_slow_uploads_total[5m]))
-                or 0 * sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_count[5m]))
+              sum by (job, instance) (rate(estorajed_coordinator_slow_uploads_total[5m]))
+                or 0 * sum by (job, instance) (rate(estorajed_coordinator_turn_wait_seconds_count[5m]))
             )
-      - record: estorajed:slo_slow:rate5m
+      - record: estorajed:node_slow:rate5m
         expr: |
-          estorajed:slo_operations:rate5m
-            - sum by (job) (rate(estorajed_coordinator_op_duration_seconds_bucket{op="get",le="0.25"}[5m]))
-            - sum by (job) (rate(estorajed_coordinator_quorum_duration_seconds_bucket{phase="accept",le="0.25"}[5m]))
+          estorajed:node_operations:rate5m
+            - sum by (job, instance) (rate(estorajed_coordinator_op_duration_seconds_bucket{op="get",le="0.25"}[5m]))
+            - sum by (job, instance) (rate(estorajed_coordinator_quorum_duration_seconds_bucket{phase="accept",le="0.25"}[5m]))
+      - record: estorajed:slo_operations:rate5m
+        expr: sum by (job) (estorajed:node_operations:rate5m)
+      - record: estorajed:slo_slow:rate5m
+        expr: sum by (job) (estorajed:node_slow:rate5m)
 
       - record: estorajed:slo_errors:increase1h
         expr: sum by (job) (increase(estorajed_http_requests_total{route="/{key}",code=~"5..",code!="501"}[1h]))
@@ -88,6 +93,36 @@ groups:
       # The value is 1 while at least one other node can reach this node.
       - record: estorajed:node_up:max
         expr: max by (job, instance) (label_replace(max by (job, peer) (estorajed_peer_up), "instance", "$1", "peer", "(.+)"))
+      # The share of the keys that a node cannot serve. It is the node's own view, so the cluster's share is the lowest.
+      # A node that is not ready vouches for no key: while it starts, it reports 0.
+      - record: estorajed:unavailable_keys:ratio
+        expr: |
+          sum by (job, instance) (estorajed_ring_impaired_partitions{state=~"unavailable|read_only"})
+            / on (job, instance) (estorajed_ring_size_partitions > 0)
+            unless on (job, instance) (
+              sum by (job, instance) (estorajed_ring_impaired_partitions{state=~"unavailable|read_only"}) == 0
+                and on (job, instance) estorajed_ready == 0
+            )
+      # The value is 1 if a node is not ready or cannot serve some keys, while another node serves them all.
+      - record: estorajed:node_left_out:bool
+        expr: |
+          max by (job, instance) (estorajed_ready == 0 or estorajed:unavailable_keys:ratio > 0) >= bool 0
+            and on (job) min by (job) (estorajed:unavailable_keys:ratio) == 0
+            or 0 * max by (job, instance) (estorajed_ready)
+      # The same, if it has lasted for a minute. It then holds until the node's errors have left the rates of 5 minutes.
+      - record: estorajed:node_left_out:lately
+        expr: max_over_time(min_over_time(estorajed:node_left_out:bool[1m])[7m:30s])
+      # The ratios of failed and of slow operations, without those at nodes that are left out.
+      - record: estorajed:slo_errors_in_rotation:ratio_rate5m
+        expr: |
+          sum by (job) (
+            rate(estorajed_http_requests_total{route="/{key}",code=~"5..",code!="501"}[5m])
+              unless on (job, instance) estorajed:node_left_out:lately == 1
+          ) / (estorajed:slo_requests:rate5m > 0)
+      - record: estorajed:slo_slow_in_rotation:ratio_rate5m
+        expr: |
+          sum by (job) (estorajed:node_slow:rate5m unless on (job, instance) estorajed:node_left_out:lately == 1)
+            / (estorajed:slo_operations:rate5m > 0)
       # The number of partitions in which a node's copies differ from a peer's, summed over the peers that are up.
       - record: estorajed:differing_partitions:sum
         expr: sum by (job, instance) (estorajed_repair_differing_partitions and on (job, instance, peer) estorajed_peer_up == 1)
@@ -102,7 +137,7 @@ groups:
 
   # Burn rates: page if the 30-day error budget is spent at 14.4 or 6 times the sustainable rate; open a ticket at 3
   # times or 1 times that rate. The shorter windows check that the problem is still present. A minimum count keeps a few
-  # errors under low traffic from firing an alert.
+  # errors under low traffic from firing an alert. A node that is left out spends the budget too, but does not page.
   - name: estorajed-alerts-service
     rules:
       - alert: EstorajedErrorsHigh
@@ -111,7 +146,7 @@ groups:
             (estorajed:slo_errors:ratio_rate1h > 14.4 * 0.001 and estorajed:slo_errors:ratio_rate5m > 14.4 * 0.001)
               or (estorajed:slo_errors:ratio_rate6h > 6 * 0.001 and estorajed:slo_errors:ratio_rate30m > 6 * 0.001)
           )
-            and estorajed:slo_errors:ratio_rate5m > 0.001
+            and estorajed:slo_errors_in_rotation:ratio_rate5m > 0.001
             and estorajed:slo_errors:increase1h > 10
         for: 2m
         labels: {severity: page}
@@ -142,7 +177,7 @@ groups:
             (estorajed:slo_slow:ratio_rate1h > 14.4 * 0.01 and estorajed:slo_slow:ratio_rate5m > 14.4 * 0.01)
               or (estorajed:slo_slow:ratio_rate6h > 6 * 0.01 and estorajed:slo_slow:ratio_rate30m > 6 * 0.01)
           )
-            and estorajed:slo_slow:ratio_rate5m > 0.01
+            and estorajed:slo_slow_in_rotation:ratio_rate5m > 0.01
             and estorajed:slo_operations:rate5m > 1
         for: 2m
         labels: {severity: page}
@@ -202,11 +237,7 @@ groups:
   - name: estorajed-alerts-nodes
     rules:
       - alert: EstorajedKeysUnavailable
-        expr: |
-          max by (job) (
-            sum by (job, instance) (estorajed_ring_impaired_partitions{state=~"unavailable|read_only"})
-              / on (job, instance) estorajed_ring_size_partitions
-          ) > 0
+        expr: min by (job) (estorajed:unavailable_keys:ratio) > 0
         for: 2m
         labels: {severity: page}
         annotations:
@@ -216,8 +247,11 @@ groups:
           dashboard: '/d/estorajed-ring?viewPanel=22&var-job={{ $labels.job | urlquery }}'
 
       # The epoch check keeps the alert silent while a new cluster is forming, because its ring epoch is still 0.
+      # The windows bridge restarts, such as those by the watchdog while a disk hangs.
       - alert: EstorajedNoNodeReady
-        expr: sum by (job) (estorajed_ready) == 0 and on (job) max by (job) (estorajed_ring_epoch) > 0
+        expr: |
+          (sum by (job) (estorajed_ready) or sum by (job) (last_over_time(estorajed_ready[90s]))) == 0
+            and on (job) max by (job) (max_over_time(estorajed_ring_epoch[90s])) > 0
         for: 2m
         labels: {severity: page}
         annotations:
@@ -468,7 +502,7 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedtokensrefused
           dashboard: '/d/estorajed-latency?viewPanel=36&var-job={{ $labels.job | urlquery }}'
 
-      # A token that is made for one short job has expired before this fires.
+      # Short-lived tokens have no such series. Nodes of 0.6 report them too, so the alert waits until most have expired.
       - alert: EstorajedTokenExpires
         expr: max by (job, token) (estorajed_token_expiry_timestamp_seconds) - time() > 0 < 14 * 86400
         for: 6h
@@ -513,8 +547,11 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedfilesvanished
           dashboard: '/d/estorajed-repair?viewPanel=32&var-job={{ $labels.job | urlquery }}'
 
+      # To a node that is cut off, all others are silent. They still serve its keys.
       - alert: EstorajedRepairBlocked
-        expr: estorajed_repair_blocked_keys > 0
+        expr: |
+          estorajed_repair_blocked_keys > 0
+            unless (estorajed_repair_blocked_keys{cause="silent"} and on (job, instance) estorajed:node_left_out:bool == 1)
         for: 10m
         labels: {severity: page}
         annotations:
@@ -584,23 +621,22 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedsyncfailed
           dashboard: '/d/estorajed-store?viewPanel=4&var-job={{ $labels.job | urlquery }}'
 
-      # This alert pages early, because the watchdog may end the node, and with it the metric that names the cause.
+      # This alert fires early, because the watchdog may end the node, and with it the metric that names the cause.
       - alert: EstorajedDiskHangs
         expr: estorajed_store_keys and on (job, instance) estorajed_state{state="disk_hung"} == 1
         for: 15s
-        labels: {severity: page}
+        labels: {severity: ticket}
         annotations:
           summary: 'The disk of {{ $labels.instance }} does not answer; it holds {{ $value }} keys.'
           description: 'The node has left the rotation, and returns when the disk answers. The other nodes serve these keys.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajeddiskhangs
           dashboard: '/d/estorajed-cluster?viewPanel=10&var-job={{ $labels.job | urlquery }}'
 
-      # One full disk makes no request fail. This alert still pages: nodes hold equal shares of the data, so other disks
-      # will soon be full too.
+      # One full disk makes no request fail. Once writes have no quorum, EstorajedKeysUnavailable pages.
       - alert: EstorajedDiskFull
         expr: estorajed_disk_free_bytes and on (job, instance) estorajed_disk_full == 1
         for: 1m
-        labels: {severity: page}
+        labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.instance }} refuses writes, as its disk is full: {{ $value | humanize1024 }}B are left for deletes.'
           description: 'Once a majority of a key''s nodes is full, its writes answer 507. Reads and deletes go on.'

@@ -384,6 +384,240 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedNodeDown",alertstate="firing",instance="node_3",job="estorajed",severity="ticket"}', value: 1}
 
+  - name: "One node of five is cut off, or its clock is days behind, so it serves no key. Later the cluster splits into three parts."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="unavailable"}', values: '0x19 717x20'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_2",state="unavailable"}', values: '0x19 717x20'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_2"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_2"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_3",state="unavailable"}', values: '0x19 717x20'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_3"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_3"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_4",state="unavailable"}', values: '0x19 717x20'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_4"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_4"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_5",state="unavailable"}', values: '1024x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_5"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_5"}', values: '1x40'}
+      - {series: 'estorajed_peer_up{job="estorajed",instance="node_1",peer="node_5"}', values: '0x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedNodeDown",alertstate="firing",instance="node_5",job="estorajed",severity="ticket"}', value: 1}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 25m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedNodeDown",alertstate="firing",instance="node_5",job="estorajed",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedKeysUnavailable",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+
+  - name: "The disk of one node of three has failed. Later a second one fails."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="read_only"}', values: '0x19 1024x20'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_2",state="read_only"}', values: '0x19 1024x20'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_2"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_2"}', values: '1x19 0x20'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_3",state="read_only"}', values: '1024x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_3"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_3"}', values: '0x40'}
+      - {series: 'estorajed_store_failed{job="estorajed",instance="node_3"}', values: '1x40'}
+      - {series: 'estorajed_store_keys{job="estorajed",instance="node_3"}', values: '7x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedSyncFailed",alertstate="firing",instance="node_3",job="estorajed",severity="ticket"}', value: 1}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 25m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedSyncFailed",alertstate="firing",instance="node_3",job="estorajed",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedKeysUnavailable",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+
+  - name: "The disk of one node of three hangs, and later it is full."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="unavailable"}', values: '0x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_2",state="unavailable"}', values: '0x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_2"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_2"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_3",state="unavailable"}', values: '1024x19 0x20'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_3"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_3"}', values: '0x19 1x20'}
+      - {series: 'estorajed_state{job="estorajed",instance="node_3",state="disk_hung"}', values: '1x19 0x20'}
+      - {series: 'estorajed_store_keys{job="estorajed",instance="node_3"}', values: '7x40'}
+      - {series: 'estorajed_disk_full{job="estorajed",instance="node_3"}', values: '0x19 1x20'}
+      - {series: 'estorajed_disk_free_bytes{job="estorajed",instance="node_3"}', values: '9e8x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedDiskHangs",alertstate="firing",instance="node_3",job="estorajed",severity="ticket"}', value: 1}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 25m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedDiskFull",alertstate="firing",instance="node_3",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "The clock of one node of three is days ahead."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="unavailable"}', values: '0x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_2",state="unavailable"}', values: '0x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_2"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_2"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_3",state="unavailable"}', values: '1024x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_3"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_3"}', values: '0x40'}
+      - {series: 'estorajed_state{job="estorajed",instance="node_3",state="clock_ahead"}', values: '1x40'}
+      - {series: 'estorajed_store_keys{job="estorajed",instance="node_3"}', values: '7x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedClockAhead",alertstate="firing",instance="node_3",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "One node of three is dead, and one never finishes its start. That one reports no unavailable keys, which hides nothing."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="unavailable"}', values: '1024x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_2",state="unavailable"}', values: '0x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_2"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_2"}', values: '0x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedKeysUnavailable",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+
+  - name: "The disk of a standalone node is full."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="read_only"}', values: '0x9 1024x30'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedKeysUnavailable",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+
+  - name: "The disk of a standalone node hangs, and the watchdog restarts the node again and again."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x4 0 0 stale 0 0 stale 0 0 stale 0 0 stale 0 0 stale 0 0 stale'}
+      - {series: 'estorajed_ring_epoch{job="estorajed",instance="node_1"}', values: '1x4 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x4 1 1 0 1 1 0 1 1 0 1 1 0 1 1 0 1 1 0'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 13m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedNoNodeReady",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedNoNodeReady",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+
+  - name: "A client keeps asking a node that is cut off for ten minutes. Later a node fails requests while it seems well."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="unavailable"}', values: '0x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_3",state="unavailable"}', values: '1024x10 0x30'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_3"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_3"}', values: '1x40'}
+      - {series: 'estorajed_http_requests_total{job="estorajed",instance="node_1",route="/{key}",method="GET",code="200"}', values: '0+600x40'}
+      - {series: 'estorajed_http_requests_total{job="estorajed",instance="node_1",route="/{key}",method="GET",code="503"}', values: '0x40'}
+      - {series: 'estorajed_http_requests_total{job="estorajed",instance="node_3",route="/{key}",method="GET",code="503"}', values: '0+300x10 3000x14 3300+300x15'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 9m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 35m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedErrorsHigh",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedErrorsAboveTarget",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "Reads time out at a node that is cut off. Later that node is starved, and keeps its share of the requests."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="unavailable"}', values: '0x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_3",state="unavailable"}', values: '1024x10 0x30'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_3"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_3"}', values: '1x40'}
+      - {series: 'estorajed_coordinator_op_duration_seconds_count{job="estorajed",instance="node_1",op="get"}', values: '0+600x40'}
+      - {series: 'estorajed_coordinator_op_duration_seconds_bucket{job="estorajed",instance="node_1",op="get",le="0.25"}', values: '0+600x40'}
+      - {series: 'estorajed_coordinator_quorum_duration_seconds_count{job="estorajed",instance="node_1",phase="accept"}', values: '0x40'}
+      - {series: 'estorajed_coordinator_quorum_duration_seconds_bucket{job="estorajed",instance="node_1",phase="accept",le="0.25"}', values: '0x40'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_count{job="estorajed",instance="node_1"}', values: '0x40'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_bucket{job="estorajed",instance="node_1",le="0.25"}', values: '0x40'}
+      - {series: 'estorajed_coordinator_op_duration_seconds_count{job="estorajed",instance="node_3",op="get"}', values: '0+300x40'}
+      - {series: 'estorajed_coordinator_op_duration_seconds_bucket{job="estorajed",instance="node_3",op="get",le="0.25"}', values: '0x40'}
+      - {series: 'estorajed_coordinator_quorum_duration_seconds_count{job="estorajed",instance="node_3",phase="accept"}', values: '0x40'}
+      - {series: 'estorajed_coordinator_quorum_duration_seconds_bucket{job="estorajed",instance="node_3",phase="accept",le="0.25"}', values: '0x40'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_count{job="estorajed",instance="node_3"}', values: '0x40'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_bucket{job="estorajed",instance="node_3",le="0.25"}', values: '0x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 9m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 35m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedLatencyHigh",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedLatencyAboveTarget",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "A node that is cut off cannot repair a damaged copy. Later it reaches one of the two others."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="unavailable"}', values: '0x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_3",state="unavailable"}', values: '1024x19 0x20'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_3"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_3"}', values: '1x40'}
+      - {series: 'estorajed_repair_blocked_keys{job="estorajed",instance="node_3",cause="silent"}', values: '1x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 35m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedRepairBlocked",alertstate="firing",cause="silent",instance="node_3",job="estorajed",severity="page"}', value: 1}
+
   - name: "No node is ready: for a minute, and then for good."
     interval: 1m
     input_series:
@@ -549,7 +783,7 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 40m
         exp_samples:
-          - {labels: 'ALERTS{alertname="EstorajedDiskHangs",alertstate="firing",instance="node_1",job="estorajed",severity="page"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedDiskHangs",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
 
   - name: "A node sets its logical clock back at once; later it starts with a wrong clock."
     interval: 1m
@@ -843,7 +1077,7 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 100m
         exp_samples:
-          - {labels: 'ALERTS{alertname="EstorajedDiskFull",alertstate="firing",instance="node_1",job="estorajed",severity="page"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedDiskFull",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
 
   - name: "The disk fills slowly, then so fast that it will be full within hours."
     interval: 1m

@@ -24,7 +24,7 @@ func overviewBoard() board {
 					instantQuery("", `count(`+firingAlerts+`) or vector(0)`)).Thresholds(colourBelow("green", threshold{1, "red"})),
 				statPanel(2, "Unavailable keys", units.PercentUnit,
 					"Share of keys that cannot be read or cannot be written, because too many of their copies are unreachable, lost or read-only. Normal: 0 %. If not, 'estorajed status' says why.",
-					instantQuery("", impairedShare("unavailable|read_only"))).
+					instantQuery("", unavailableShare)).
 					Thresholds(warnAt(threshold{0.000001, "red"})),
 				statPanel(3, "Error rate", units.PercentUnit,
 					"Share of key requests that got a 5xx in the last 5 minutes. Normal: below 0.1 %, the limit set by the service level objective. If not, check in the table below whether one node is failing or all are.",

@@ -22,11 +22,11 @@ func ringBoard() board {
 			{panels: panels{
 				statPanel(1, "Unavailable keys", units.PercentUnit,
 					"Share of keys that cannot be read or cannot be written, because too many of their copies are unreachable, lost or read-only. Normal: 0 %. If not, 'estorajed status' says why.",
-					instantQuery("", impairedShare("unavailable|read_only"))).
+					instantQuery("", unavailableShare)).
 					Thresholds(warnAt(threshold{0.000001, "red"})),
 				statPanel(2, "Under-replicated keys", units.PercentUnit,
 					"Share of keys that have a quorum, but are missing a copy: it is unreachable, lost, damaged or still being filled. Normal: 0 %, except while a node restarts. If not, 'estorajed status' says when the copies will be back.",
-					instantQuery("", impairedShare("degraded|damaged"))).
+					instantQuery("", underReplicatedShare)).
 					Thresholds(warnAt(threshold{0.000001, "orange"})),
 				statPanel(3, "Largest imbalance", units.PercentUnit,
 					"Each node has a target share of the ring, based on its weight and zone. This panel shows the largest deviation of any node from its target. Normal: below 10 %. If not, partitions have yet to move; the section 'Rebalancing' shows the progress.",
@@ -47,11 +47,11 @@ func ringBoard() board {
 			}},
 			{title: "Copies", panels: panels{
 				graph(22, "Degraded and unavailable partitions", units.Short,
-					"Partitions that are missing a complete copy, as seen by the worst-affected node. Normal: 0. Keys in 'degraded' partitions are served. In 'damaged' ones, the damaged keys cannot be read. 'read_only' ones take no writes, and 'unavailable' ones no reads either. If not 0, 'estorajed status' names the nodes.",
-					query("{{state}}", `max by (state) (estorajed_ring_impaired_partitions{$cluster})`)).Span(half),
+					"Partitions that are missing a complete copy, as seen by the nodes that serve the most keys. Normal: 0. Keys in 'degraded' partitions are served. In 'damaged' ones, the damaged keys cannot be read. 'read_only' ones take no writes, and 'unavailable' ones no reads either. If not 0, 'estorajed status' names the nodes.",
+					query("{{state}}", `max by (state) (estorajed_ring_impaired_partitions{$cluster} and `+bestViews+`)`)).Span(half),
 				graph(26, "Failures survived", units.Short,
 					"How many more nodes may fail, whichever they are, while every key keeps a majority of complete copies. Normal: 1 with three copies, 2 with five. If it is lower, ask 'estorajed plan stop' before you stop a node.",
-					query("further failures", `min(estorajed_ring_spare_copies{$cluster})`)).Span(half),
+					query("further failures", `min(estorajed_ring_spare_copies{$cluster} and `+bestViews+`)`)).Span(half),
 			}},
 			{title: "Node comparison", panels: panels{
 				barGauge(10, "Partitions, % of target", units.PercentUnit,
@@ -120,7 +120,10 @@ func ringBoard() board {
 	}
 }
 
-// impairedShare is the share of the partitions that are in one of the given states, as the worst-affected node sees it.
-func impairedShare(states string) string {
-	return `max(sum by (job, instance) (estorajed_ring_impaired_partitions{$cluster,state=~"` + states + `"}) / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`
-}
+// Each node reports its own view of the ring, and one that is cut off sees no key served. So the nodes that serve the
+// most keys speak for the cluster.
+const (
+	unavailableShare     = `min(estorajed:unavailable_keys:ratio{$cluster})`
+	bestViews            = `on (job, instance) estorajed:unavailable_keys:ratio{$cluster} == scalar(` + unavailableShare + `)`
+	underReplicatedShare = `max(sum by (job, instance) (estorajed_ring_impaired_partitions{$cluster,state=~"degraded|damaged"}) / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`
+)
