@@ -297,7 +297,7 @@ simulate-store: ## the store alone over a simulated disk with crashes; SEED, SEC
 simulate-virtual: ## whole clusters with their real goroutines, in virtual time; SECONDS and BASE as above, SEED runs the faults of one seed again, TEST=Access tests the policy
 	go test ./internal/testing/virtual -run '^Test$(or $(TEST),Virtual)$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED))
 
-chaos: caddy ## five real nodes behind Caddy, with injected faults (needs root and Debian packages, see .ci/run); SEED and SECONDS as above, PART=2/3 for every third fault, ARGS=-keep
+chaos: caddy ## five real nodes behind Caddy, with injected faults (needs root and Debian packages, see .ci/run); SEED and SECONDS as above, PART=2/3 for every third fault, ARGS=-keep; ARGS=-drills measures the verdict instead
 	@go build -o bin/chaos ./internal/tools/chaos
 	@exec bin/chaos -seconds=$(SECONDS) $(if $(SEED),-seed=$(SEED)) $(if $(PART),-part=$(PART)) $(ARGS)
 

@@ -23,6 +23,10 @@
 // Throughout, each node's verdict in /_cluster_status is compared with what reads and writes at that node get.
 // One fault fills all disks, and checks that the nodes tell of it, and that keys can still be listed and deleted.
 //
+// With -drills, the command measures how well /_overview tells of faults, and runs no campaign. Each drill draws one
+// fault, or a harmless operation, and gets a fresh cluster. The figures are printed, and not asserted, because they
+// depend on the machine. Only lost or wrong data, a node's panic, or a failure of this tool ends the drills early.
+//
 // The campaign needs root, because each node runs in a network namespace and keeps its data on a mounted ext4 image.
 // The campaign itself also runs in private namespaces; see runInNamespaces.
 package main
@@ -70,6 +74,10 @@ type options struct {
 	keep                         bool
 	dir, only                    string
 	daemon, caddy, caddyfilePath string
+
+	drills              bool
+	kinds               []drillKind
+	count, drillSeconds int
 }
 
 func parseFlags(args []string) (o options, err error) {
@@ -81,11 +89,32 @@ func parseFlags(args []string) (o options, err error) {
 	flags.BoolVar(&o.keep, "keep", false, "keep the logs and disk images even if the campaign passes")
 	flags.StringVar(&o.dir, "dir", "", "where to create the campaign's directory (default: the system's temporary directory)")
 	flags.StringVar(&o.only, "only", "", "run only the steps whose name, as shown in the report, contains this text")
-	flags.StringVar(&o.daemon, "daemon", "", "reuse the daemon binary that an earlier campaign built with clock skew support (default: build a new one)")
+	flags.StringVar(&o.daemon, "daemon", "", "reuse the daemon binary that an earlier campaign built with clock skew support; -drills takes any binary (default: build a new one)")
 	flags.StringVar(&o.caddy, "caddy", "bin/caddy", "Caddy's binary")
 	flags.StringVar(&o.caddyfilePath, "caddyfile", "packaging/Caddyfile", "the balancer's configuration")
+	flags.BoolVar(&o.drills, "drills", false, "measure the verdict of /_overview in drills, and run no campaign")
+	flags.IntVar(&o.drillSeconds, "drill-seconds", 50, "length of a drill")
+	flags.IntVar(&o.count, "count", 0, "run this many drills, regardless of -seconds")
+	flags.Func("kinds", fmt.Sprint("run only these kinds of drill, separated by commas: ", drillKinds()), func(list string) error {
+		for kind := range strings.SplitSeq(list, ",") {
+			if !slices.Contains(drillKinds(), drillKind(kind)) {
+				return fmt.Errorf("the kinds are %v", drillKinds())
+			}
+			o.kinds = append(o.kinds, drillKind(kind))
+		}
+		return nil
+	})
 	if err := flags.Parse(args); err != nil {
 		return o, err
+	}
+	if flags.NArg() > 0 { // it would hide the flags that runParent appends
+		return o, fmt.Errorf("%q is not a flag", flags.Arg(0))
+	}
+	if o.kinds == nil {
+		o.kinds = drillKinds()
+	}
+	if o.drillSeconds < 1 || o.count < 0 {
+		return o, errors.New("-drill-seconds must be at least 1, and -count at least 0")
 	}
 	if o.nodes < minNodes {
 		return o, fmt.Errorf("-nodes is %d, but must be at least %d", o.nodes, minNodes)
@@ -110,11 +139,11 @@ func run(ctx context.Context, args []string, out io.Writer) (code int, err error
 	if args[0] == childArg0 {
 		return 0, o.runChild(ctx, out)
 	}
-	return o.runParent(ctx, out)
+	return o.runParent(ctx, args[1:], out)
 }
 
 // runParent builds the daemon if necessary, runs the campaign in namespaces of its own, and cleans up.
-func (o options) runParent(ctx context.Context, out io.Writer) (int, error) {
+func (o options) runParent(ctx context.Context, args []string, out io.Writer) (int, error) {
 	if err := checkPrerequisites(ctx); err != nil {
 		return 0, err
 	}
@@ -127,17 +156,25 @@ func (o options) runParent(ctx context.Context, out io.Writer) (int, error) {
 	}
 	fmt.Fprintf(out, "seed %d, part %s, in %s\n", o.seed, cmp.Or(o.part.String(), "1/1"), dir)
 	code := 1
-	if o.daemon == "" {
+	if o.drills && os.Mkdir(cgroupOf(dir), 0o700) == nil {
+		defer os.Remove(cgroupOf(dir)) // here, because the child may be killed
+	} else if o.drills {
+		fmt.Fprintln(out, "cannot make a cgroup, so SIGSTOP and SIGCONT imitate CPU quotas")
+	}
+	if o.daemon == "" && o.drills {
+		o.daemon, err = harness.Build(dir)
+	} else if o.daemon == "" {
 		o.daemon, err = buildSkewable(ctx, dir)
 	}
 	if err == nil {
-		code, err = runInNamespaces([]string{
-			fmt.Sprint("-seconds=", o.seconds), fmt.Sprint("-seed=", o.seed), fmt.Sprint("-nodes=", o.nodes), "-dir=" + dir, "-only=" + o.only,
-			"-part=" + o.part.String(), "-daemon=" + o.daemon, "-caddy=" + o.caddy, "-caddyfile=" + o.caddyfilePath,
-		})
+		code, err = runInNamespaces(append(slices.Clone(args), fmt.Sprint("-seed=", o.seed), "-dir="+dir, "-daemon="+o.daemon)) // the last value of a flag counts
 	}
 	if (code != 0 || o.keep) && err == nil && ctx.Err() == nil {
-		fmt.Fprintf(out, "logs and disks are in %s; to inspect a disk: mount -o loop,ro,noload %s/%s.ext4 /mnt\n", dir, dir, harness.NodeName(0))
+		disks := dir
+		if o.drills {
+			disks += "/drill-N"
+		}
+		fmt.Fprintf(out, "logs and disks are in %s; to inspect a disk: mount -o loop,ro,noload %s/%s.ext4 /mnt\n", dir, disks, harness.NodeName(0))
 		return code, nil
 	}
 	return code, errors.Join(err, os.RemoveAll(dir))
@@ -147,6 +184,9 @@ func (o options) runParent(ctx context.Context, out io.Writer) (int, error) {
 func (o options) runChild(ctx context.Context, out io.Writer) error {
 	if err := makeNetwork(o.nodes); err != nil {
 		return err
+	}
+	if o.drills {
+		return o.runDrills(ctx, out)
 	}
 	c, err := o.newCampaign(out)
 	if err != nil {
