@@ -197,11 +197,31 @@ func TestTokenForEachJobNeverFillsThePolicy(t *testing.T) {
 	if _, err := p.Fit(&Policy{}, now); err != nil || len(p.Tokens) != 3 || p.Tokens["old"] != nil {
 		t.Errorf("with room: %v:\n%s", err, p.Text())
 	}
-	for i := range BytesMax / 100 {
+	for i := range ExpiredMax {
 		add(fmt.Sprint("job", i), now)
+		p.Tokens[fmt.Sprint("job", i)].Read = slices.Repeat([]string{strings.Repeat("p", 1000)}, 3)
 	}
 	if _, err := p.Fit(&Policy{}, now); err != nil || len(p.Tokens) != 2 || p.Tokens["running"] == nil || p.Revoked != nil {
 		t.Errorf("without room: %v; %d tokens are left, and %d count as revoked", err, len(p.Tokens), len(p.Revoked))
+	}
+}
+
+func TestThousandTokensAnHourKeepThePolicySmall(t *testing.T) {
+	p, now := mustParse(t, withToken("read: ci/")), time.Unix(1<<31, 0)
+	for hour := range 4 {
+		now = now.Add(time.Hour)
+		for i := range 1000 {
+			job := &token.Token{Name: fmt.Sprintf("job-%d-%d", hour, i), Read: []string{"ci/"}, Write: []string{"ci/"}}
+			job.Expires = now.Add(time.Duration(i+1) * time.Hour / 1000).Round(time.Second)
+			job.NewSecret()
+			p.Tokens[job.Name] = job
+		}
+		if text, err := p.Fit(&Policy{}, now); err != nil || len(text) > BytesMax/2 {
+			t.Fatalf("in hour %d the policy has %d bytes: %v", hour, len(text), err)
+		}
+	}
+	if len(p.Tokens) != 1+1000+ExpiredMax || p.Tokens["job-2-999"] == nil || p.Tokens["job-3-0"] == nil {
+		t.Errorf("%d tokens are left; want those that work, and the latest that have expired", len(p.Tokens))
 	}
 }
 

@@ -121,11 +121,15 @@ func (p *Policy) Succeed(old *Policy, revive bool) (leftOut []string, err error)
 // and -like can make its successor.
 const ExpiredKept = 3 * 24 * time.Hour
 
-// Fit removes the tokens that ended ExpiredKept ago, or all that have ended if room is short, and returns the text. They
-// are not remembered as revoked. Fit also limits Revoked.
+// ExpiredMax is how many tokens stay after their end. Each change rewrites them all, so those of jobs must not pile up.
+const ExpiredMax = 200
+
+// Fit removes the tokens that ended ExpiredKept ago, and the earliest beyond ExpiredMax, or all that have ended if room
+// is short. They are not remembered as revoked. Fit also limits Revoked, and returns the text.
 func (p *Policy) Fit(old *Policy, now time.Time) (text string, err error) {
 	p.Tokens = maps.Clone(p.Tokens)
 	p.trimRevoked(now)
+	p.trimExpired(now)
 	for _, limit := range []time.Time{now.Add(-ExpiredKept), now} {
 		maps.DeleteFunc(p.Tokens, func(_ string, t *token.Token) bool { return t.Ended(limit) })
 		if text = p.Text(); len(text) <= BytesMax {
@@ -136,4 +140,12 @@ func (p *Policy) Fit(old *Policy, now time.Time) (text string, err error) {
 		return "", fmt.Errorf("the policy would have %d bytes; at most %s are allowed", len(text), rules.FormatSize(BytesMax))
 	}
 	return text, nil
+}
+
+func (p *Policy) trimExpired(now time.Time) {
+	expired := slices.DeleteFunc(p.Sorted(), func(t *token.Token) bool { return !t.Ended(now) })
+	slices.SortStableFunc(expired, func(a, b *token.Token) int { return a.Expires.Compare(b.Expires) })
+	for _, t := range expired[:max(0, len(expired)-ExpiredMax)] {
+		delete(p.Tokens, t.Name)
+	}
 }
