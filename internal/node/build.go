@@ -55,7 +55,7 @@ type instrumentation struct{ *observe.Observer }
 func (n *Node) initObserver() {
 	n.observer = instrumentation{observe.New(observe.Config{
 		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Audit: n.config.AuditLogger, Hash: n.hash,
-		Name: n.identity.Name, NameOf: n.nameOf, ScrubPeriod: n.config.ScrubPeriod,
+		Name: n.identity.Name, NameOf: n.nameOf, ScrubPeriod: n.config.ScrubPeriod, Tokens: n.config.Tokens,
 	})}
 	n.observer.RegisterStatus(observe.Status{
 		Node: n.fitness, Verdict: n.assessment, CertExpiry: n.certificateExpires, Connections: n.connections,

@@ -3,7 +3,6 @@
 package usage
 
 import (
-	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -35,10 +34,14 @@ const period = 10 * time.Second
 
 // A Meter counts the requests of one node. It is safe for concurrent use. Its methods take the time since the start.
 type Meter struct {
+	// LabelOf returns the name of the Total that a token counts in: its own, ShortLived or OtherTokens. Nil means its own.
+	LabelOf func(token string) string
+
 	mu              sync.Mutex // guards the fields below
 	number          int64      // of the period that runs
 	current, before window
-	totals          map[string]*Total
+	places          map[string]*place // by label
+	placeByToken    map[string]*place // saves a request the search; cleared in each period
 }
 
 type window struct {
@@ -62,9 +65,9 @@ func (m *Meter) Count(now time.Duration, r *Request) {
 		m.current.keys.add(r.Token, r.Key, counts)
 	}
 	if r.Token != "" {
-		t := m.totalOf(r.Token)
-		t.Requests[r.Result]++
-		t.BytesIn, t.BytesOut, t.usedAt = t.BytesIn+r.BytesIn, t.BytesOut+r.BytesOut, now
+		p := m.placeOf(now, r.Token)
+		p.Requests[r.Result]++
+		p.BytesIn, p.BytesOut, p.heldUntil = p.BytesIn+r.BytesIn, p.BytesOut+r.BytesOut, now+placeHeldFor
 	}
 }
 
@@ -77,48 +80,7 @@ func (m *Meter) advance(now time.Duration) {
 		m.before = window{}
 	}
 	m.number = number
-	maps.DeleteFunc(m.totals, func(_ string, t *Total) bool { return now-t.usedAt > totalKeptFor })
-}
-
-// So many tokens have a Total of their own. Further ones share that of OtherTokens, until a place has been idle for long.
-const (
-	TotalsMax    = 100
-	totalKeptFor = time.Hour
-	OtherTokens  = "*"
-)
-
-// A Total counts a token's traffic.
-type Total struct {
-	Requests          [NumResults]uint64
-	BytesIn, BytesOut int64
-
-	usedAt time.Duration
-}
-
-func (m *Meter) totalOf(token string) *Total {
-	if t := m.totals[token]; t != nil {
-		return t
-	}
-	if len(m.totals) >= TotalsMax && token != OtherTokens {
-		return m.totalOf(OtherTokens)
-	}
-	if m.totals == nil {
-		m.totals = map[string]*Total{}
-	}
-	m.totals[token] = new(Total)
-	return m.totals[token]
-}
-
-// Totals returns the totals by the name of their token.
-func (m *Meter) Totals(now time.Duration) map[string]Total {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.advance(now)
-	totals := map[string]Total{}
-	for token, t := range m.totals {
-		totals[token] = *t
-	}
-	return totals
+	clear(m.placeByToken)
 }
 
 // A Sample has a node's recent rates. Nodes exchange its JSON.

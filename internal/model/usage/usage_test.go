@@ -38,8 +38,8 @@ func TestHeavyHittersSurviveAFloodOfOthers(t *testing.T) {
 		m.Count(period-1, &r)
 	}
 	s := m.Sample(period)
-	if n := max(len(s.Tokens), len(s.Clients), len(s.Keys)); n > sketchSize || len(m.Totals(period)) != TotalsMax+1 {
-		t.Errorf("%d entries and %d totals are kept", n, len(m.Totals(period)))
+	if n := max(len(s.Tokens), len(s.Clients), len(s.Keys)); n > sketchSize || len(m.Totals(nil)) != placesMax {
+		t.Errorf("%d entries and %d totals are kept", n, len(m.Totals(nil)))
 	}
 	top := Top([]Sample{s}, admin)
 	if names(top.Tokens[:2]) != "large hot" || names(top.Keys[:2]) != "large hot" || names(top.Clients[:2]) != "10.32.0.0 10.16.0.0" {
@@ -49,7 +49,7 @@ func TestHeavyHittersSurviveAFloodOfOthers(t *testing.T) {
 		t.Errorf("%v requests a second, want %v", got, want)
 	}
 	var counted uint64
-	for _, total := range m.Totals(period) {
+	for _, total := range m.Totals(nil) {
 		counted += total.Requests[Served]
 	}
 	if counted != requests {
@@ -61,11 +61,11 @@ func TestOldTrafficIsForgotten(t *testing.T) {
 	var m Meter
 	m.Count(period, &Request{Token: "a", Result: Failed})
 	for _, tc := range []struct {
-		at             time.Duration
-		tokens, totals int
-	}{{2*period + period/2, 1, 1}, {3 * period, 0, 1}, {2 * totalKeptFor, 0, 0}} {
-		if tokens, totals := len(m.Sample(tc.at).Tokens), len(m.Totals(tc.at)); tokens != tc.tokens || totals != tc.totals {
-			t.Errorf("after %v: %d tokens and %d totals, want %d and %d", tc.at, tokens, totals, tc.tokens, tc.totals)
+		at     time.Duration
+		tokens int
+	}{{2*period + period/2, 1}, {3 * period, 0}} {
+		if tokens := len(m.Sample(tc.at).Tokens); tokens != tc.tokens {
+			t.Errorf("after %v: %d tokens, want %d", tc.at, tokens, tc.tokens)
 		}
 	}
 }

@@ -40,6 +40,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"go.opentelemetry.io/otel/attribute"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/base/telemetry"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
@@ -57,6 +58,7 @@ type Config struct {
 	Name    string                   // this node's name
 	NameOf  func(ring.NodeID) string // returns another node's name; if nil, the node ID is used
 	Slow    time.Duration            // requests that take longer are logged; 0 means DefaultSlow
+	Tokens  *token.Tokens            // decides which tokens have series of their own; may be nil
 
 	// Quick is a threshold: a successful in-memory step gets a span only if it takes longer than Quick. Zero means
 	// DefaultQuick. If Quick is negative, every step gets a span.
@@ -81,6 +83,7 @@ type Observer struct {
 	quickThreshold time.Duration
 	scrubPeriod    time.Duration
 	recent         recentRequests
+	tokens         *token.Tokens
 	meter          usage.Meter
 	lateAnswers    sync.Map // maps a ring.NodeID to an *atomic.Uint64 that counts how often that node answered too slowly
 }
@@ -94,6 +97,7 @@ func New(c Config) *Observer {
 	}
 	return &Observer{
 		metrics: c.Metrics, tracer: c.Tracer, logger: c.Logger, auditLogger: cmp.Or(c.Audit, c.Logger), hash: c.Hash, selfName: c.Name, nameOf: c.NameOf, slowThreshold: c.Slow, quickThreshold: c.Quick, scrubPeriod: c.ScrubPeriod,
+		tokens: c.Tokens, meter: usage.Meter{LabelOf: c.Tokens.LabelOf},
 	}
 }
 

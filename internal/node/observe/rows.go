@@ -76,7 +76,7 @@ func (f *families) http() []telemetry.Metric {
 		},
 		{
 			Name: "token_expiry_timestamp_seconds", Unit: "seconds since 1970", Labels: []telemetry.Label{Token},
-			Help:   "When a token that was used within the last day expires.",
+			Help:   "When a token that was used within the last day expires, unless it is short-lived.",
 			Use:    "Make its successor before then.",
 			Target: telemetry.GaugeOf(func(s tokenExpiry) float64 { return unixSeconds(time.Time(s)) }),
 		},

@@ -19,8 +19,8 @@ func (f *families) usage() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "token_requests_total", Unit: "requests", Labels: []telemetry.Label{Token, TokenResults},
-			Help:   "Requests by token; * is all beyond the first 100 in use.",
-			Use:    "Shows who has loaded the cluster. 'failed' is 5xx and 429, and 'refused' is the other errors, without 404 and 412. A token's series end after an hour without requests.",
+			Help:   "Requests by token; (short-lived) is all with a TTL of up to a day.",
+			Use:    "Shows who has loaded the cluster. 'failed' is 5xx and 429, and 'refused' is the other errors, without 404 and 412. Up to 100 tokens have series, which begin at 0 and end when the token is removed. * is all other tokens.",
 			Target: telemetry.CountersOf(func(t usage.Total) []float64 { return floats(t.Requests[:]) }),
 		},
 		{
@@ -48,7 +48,7 @@ func (o *Observer) UsageSample() usage.Sample { return o.meter.Sample(time.Since
 
 // UsageTotals returns the traffic of each token.
 func (o *Observer) UsageTotals() map[string]usage.Total {
-	return o.meter.Totals(time.Since(processStart))
+	return o.meter.Totals(o.tokens.Lasting())
 }
 
 // countUsage counts a request for its token, its address and its key, and logs a token that was refused.

@@ -73,6 +73,10 @@ func TestClusterTellsWhoUsesIt(t *testing.T) {
 	wantMatches(t, recentAsShop, `"token":"old"`, `!10\.0\.0`)
 	_, metrics := c.node(1).sendAs(ops, "10.0.0.1", "/metrics", "")
 	wantMatches(t, metrics, `^estorajed_token_requests_total{result="served",token="team"} 15$`, "!a/hot")
+	wantMatches(t, metrics, `{result="served",token="idle"} 0$`, `{result="refused",token="\*"} 30$`, `!token="old"`)
+	c.node(1).sendAs(first.sudo("token", "job", "-read=", "-ttl=1h"), "10.0.0.7", "/k", "")
+	_, metrics = c.node(1).sendAs(ops, "10.0.0.1", "/metrics", "")
+	wantMatches(t, metrics, `{result="served",token="\(short-lived\)"} 1$`, `!token="job"`)
 	_, metrics = c.node(1).sendAs(shop, "10.0.0.8", "/metrics", "")
 	wantMatches(t, metrics, "^estorajed_ready 1", `!token="team"`)
 	if log := c.Nodes[1].Log(); strings.Count(log, "token=old reason=revoked client=10.0.0.9") != 1 || strings.Contains(log, old) || strings.Contains(log, "a/hot") {
