@@ -175,6 +175,7 @@ test-rules: prometheus bin/promtool-debian ## each alert fires when it should, a
 	done
 	bin/promtool check rules --lint=all --lint-fatal dashboards/prometheus/rules.yml
 	bin/promtool test rules dashboards/prometheus/rules_test.yml
+	PROMTOOL='$(CURDIR)/bin/promtool' go test -count=1 -run '^TestPanels' ./internal/tools/dashboards
 
 # A system test belongs to 'make test-disks' if its name has one of these words.
 DISKS := ^TestSystem.*(PowerCut|Full|FreeSpace|FailedSync)

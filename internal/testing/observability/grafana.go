@@ -149,12 +149,13 @@ var variableName = regexp.MustCompile(`\$(?:([A-Za-z_]\w*)|\{(\w+)(?::\w+)?\})`)
 func Interpolate(expr string, values map[string]string, timeRange time.Duration) (string, error) {
 	seconds := func(d time.Duration) string { return strconv.Itoa(int(d.Seconds())) }
 	builtins := map[string]string{
-		"__interval":      seconds(scrapeInterval) + "s",
-		"__interval_ms":   strconv.Itoa(int(scrapeInterval.Milliseconds())),
-		"__rate_interval": seconds(4*scrapeInterval) + "s", // Grafana's minimum: four scrape intervals
-		"__range":         seconds(timeRange) + "s",
-		"__range_s":       seconds(timeRange),
-		"__range_ms":      strconv.Itoa(int(timeRange.Milliseconds())),
+		"__interval":         seconds(scrapeInterval) + "s",
+		"__interval_ms":      strconv.Itoa(int(scrapeInterval.Milliseconds())),
+		"__rate_interval":    seconds(4*scrapeInterval) + "s", // Grafana's minimum: four scrape intervals
+		"__rate_interval_ms": strconv.Itoa(int(4 * scrapeInterval.Milliseconds())),
+		"__range":            seconds(timeRange) + "s",
+		"__range_s":          seconds(timeRange),
+		"__range_ms":         strconv.Itoa(int(timeRange.Milliseconds())),
 	}
 	var unknown []string
 	text := variableName.ReplaceAllStringFunc(expr, func(match string) string {

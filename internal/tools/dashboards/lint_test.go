@@ -136,7 +136,8 @@ func TestExpressionsAreWellFormed(t *testing.T) {
 				}
 				isCounter := strings.HasSuffix(s.Name, "_total") || strings.HasSuffix(s.Name, "_bucket") || strings.HasSuffix(s.Name, "_count") || strings.HasSuffix(s.Name, "_sum")
 				hasRange := slices.ContainsFunc(path, func(n parser.Node) bool { _, found := n.(*parser.MatrixSelector); return found })
-				if isCounter && !hasRange {
+				isFromZero := strings.Contains(expr, " offset $__rate_interval) and ") // see rateFromZero
+				if isCounter && !hasRange && !isFromZero {
 					fail(s.Name + " is a counter, but is used without a range function such as rate")
 				}
 				hasTargetMatcher := slices.ContainsFunc(s.LabelMatchers, func(m *labels.Matcher) bool { return m.Name == "job" })
@@ -163,7 +164,7 @@ func TestRatesUseTheIntervalOfTheGraph(t *testing.T) {
 }
 
 func TestVariablesAreDefined(t *testing.T) {
-	builtIn := []string{"__rate_interval", "__interval", "__range", "__value", "__field", "__url_time_range"}
+	builtIn := []string{"__rate_interval", "__rate_interval_ms", "__interval", "__range", "__value", "__field", "__url_time_range"}
 	for _, d := range All() {
 		text, err := JSON(d)
 		if err != nil {

@@ -63,6 +63,17 @@ func rate(counter, matchers string, by ...string) string {
 	return fmt.Sprintf("%s(rate(%s{%s}[$__rate_interval]))", sumBy(by), counter, matchers)
 }
 
+// rateFromZero is rate for a node's counter that may rise before its first scrape, which Prometheus's rate would miss.
+// A series that is new in the window, or whose node has started in it, has gained its whole value there. A series that
+// only returns after failed scrapes is not new.
+func rateFromZero(counter, matchers string, by ...string) string {
+	const seconds = "($__rate_interval_ms / 1000)"
+	series := counter + "{" + matchers + "}"
+	isNew := fmt.Sprintf("(%s unless %[1]s offset $__rate_interval) and on (job, instance) up{$nodes} offset $__rate_interval == 1", series)
+	hasStarted := fmt.Sprintf("%s and on (job, instance) abs(time() - estorajed_start_timestamp_seconds{$nodes}) < %s", series, seconds)
+	return fmt.Sprintf("%s((%s or %s) / %s or rate(%s[$__rate_interval]))", sumBy(by), isNew, hasStarted, seconds, series)
+}
+
 // p99 returns an expression for the 99th percentile of a histogram.
 func p99(histogram, matchers string, by ...string) string {
 	return quantile("0.99", histogram, matchers, by...)
