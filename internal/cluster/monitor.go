@@ -103,11 +103,21 @@ func (m *voterMonitor) close() {
 
 // setVoters sets which voters the monitor polls. A later poll replaces them with etcd's member list.
 func (m *voterMonitor) setVoters(voters []Voter) {
-	slices.SortFunc(voters, func(a, b Voter) int { return cmp.Compare(a.Name+a.URL, b.Name+b.URL) })
+	slices.SortFunc(voters, byNameAndURL)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.latest.voters = voters
 }
+
+// addVoter makes the monitor poll v, in place of a voter with the same name or URL.
+func (m *voterMonitor) addVoter(v Voter) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	others := slices.DeleteFunc(slices.Clone(m.latest.voters), func(old Voter) bool { return old.Name == v.Name || old.URL == v.URL })
+	m.latest.voters = slices.SortedFunc(slices.Values(append(others, v)), byNameAndURL)
+}
+
+func byNameAndURL(a, b Voter) int { return cmp.Compare(a.Name+a.URL, b.Name+b.URL) }
 
 // status returns what the voters said at the last poll. The result is a copy, which the caller may modify.
 func (m *voterMonitor) status() etcdStatus {
@@ -264,7 +274,7 @@ func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 		}
 		voters = append(voters, v)
 	}
-	slices.SortFunc(voters, func(a, b Voter) int { return cmp.Compare(a.Name+a.URL, b.Name+b.URL) })
+	slices.SortFunc(voters, byNameAndURL)
 	return voters
 }
 

@@ -127,6 +127,7 @@ func (c *Cluster) Status() Status {
 	s.HasLeader = slices.ContainsFunc(s.Voters, func(v Voter) bool { return v.Leader || v.Healthy }) // a healthy voter knows a leader
 	if embedded := c.localEtcd().running(); embedded != nil {
 		s.IsVoter = true
+		s.HasLeader = s.HasLeader || embedded.Server.Leader() != 0 // a poll that times out proves nothing
 		s.Size = embedded.Server.Backend().Size()
 	}
 	s.OldReleases, s.HasFiles = c.oldReleases(), c.localEtcd() != nil

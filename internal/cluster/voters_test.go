@@ -93,3 +93,12 @@ func TestNodeRefusesPlainTextOnlyOnceAllVotersSpeakTLS(t *testing.T) {
 		}
 	}
 }
+
+func TestVoterThatIsFoundLeavesTheOthersListed(t *testing.T) {
+	m := newVoterMonitor(nil)
+	m.setVoters([]Voter{{Name: "a", URL: "1"}, {Name: "b", URL: "2"}, {Name: "c", URL: "3"}})
+	m.addVoter(Voter{Name: "b", URL: "4"})
+	if got, want := m.status().voters, []Voter{{Name: "a", URL: "1"}, {Name: "b", URL: "4"}, {Name: "c", URL: "3"}}; !slices.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+}

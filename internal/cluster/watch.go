@@ -93,7 +93,7 @@ func (c *Cluster) askMembers(ctx context.Context) {
 	for _, m := range members[:min(len(members), maxMembersAsked)] {
 		wg.Go(func() {
 			if r := c.monitor.pollOne(ctx, m.clientURL()); r != nil && r.Leader != 0 && c.monitor.checkClusterID(r.Header.ClusterId) == nil {
-				c.monitor.setVoters([]Voter{{Name: m.Name, URL: m.clientURL()}})
+				c.monitor.addVoter(Voter{Name: m.Name, URL: m.clientURL()})
 			}
 		})
 	}
