@@ -22,14 +22,14 @@ func (x *exchange) health() error {
 }
 
 // ready answers the readiness check: 503 with the reason, or 200 with any problem. With ?strict, a node that is cut off
-// fails it too. With ?settled, so does one that has not settled since its start. Earlier releases ignore the query.
+// or unsteady fails it too. With ?settled, so does one that has not settled since its start. Earlier releases ignore the query.
 func (x *exchange) ready() error {
 	if x.refuseUnready() {
 		return nil
 	}
 	if isolated := x.server.config.Isolated; isolated != nil && x.request.URL.Query().Has("strict") {
 		if why := isolated(); why != "" {
-			x.sendError(errorResponse{code: errcode.NotReady, text: "not ready: this node is cut off: " + why})
+			x.sendError(errorResponse{code: errcode.NotReady, text: "not ready: " + why})
 			return nil
 		}
 	}
@@ -45,8 +45,10 @@ func (x *exchange) ready() error {
 	}
 	if problem := x.server.config.Problem(); problem != "" {
 		resp["trouble"] = problem
-		if cutOff := x.server.config.CutOff; cutOff != nil && cutOff() != "" {
-			resp["cut_off"] = cutOff()
+	}
+	if cutOff := x.server.config.CutOff; cutOff != nil {
+		if from := cutOff(); from != "" {
+			resp["cut_off"] = from
 		}
 	}
 	x.sendJSON(http.StatusOK, resp)

@@ -44,6 +44,7 @@ type Summary struct {
 	BytesOut int64  // bytes written to the response's body
 	Elapsed  time.Duration
 	Waited   time.Duration // part of Elapsed spent waiting for the client to send or receive
+	Conflict bool          // it got 429 because other requests changed its key or its rule, not for a lack of capacity
 	Token    string        // the name of the client's token, if that is valid
 	Refused  token.Refusal // of a token that is not
 	Key      key.Key       // if the path is one; it must reach no log, span or metric

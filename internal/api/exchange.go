@@ -44,6 +44,7 @@ type exchange struct {
 	watched      *listing.Query            // set by the grant of /_watch
 	tokenName    string                    // set once the client's token is found
 	refused      token.Refusal             // set if it is not valid
+	conflict     bool                      // see Summary.Conflict
 	grantedAt    uint64                    // revocations.changes, before the grant
 	uploadRules  *rules.Table              // those under which an upload began; nil for other requests
 	written      register.Stamp            // the version that the request has stored
@@ -112,7 +113,7 @@ func (x *exchange) finish() {
 	summary := Summary{
 		Route: x.route.label, Method: methodName(x.request.Method), Status: x.finalStatus(),
 		BytesIn: x.body.bytesRead, BytesOut: x.bytesWritten, Elapsed: time.Since(x.began), Waited: x.body.waited, Token: x.tokenName,
-		Refused: x.refused, Key: x.key,
+		Refused: x.refused, Key: x.key, Conflict: x.conflict,
 	}
 	x.audit(&summary)
 	if x.listing != nil && summary.Method == http.MethodGet {
@@ -164,6 +165,7 @@ func (x *exchange) finalStatus() int {
 // started, fail cuts the connection instead.
 func (x *exchange) fail(err error) {
 	resp := responseFor(err)
+	x.conflict = resp.conflict
 	if resp.code == errcode.DiskFull {
 		resp = x.refuseForFullDisk()
 	}

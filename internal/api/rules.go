@@ -45,7 +45,7 @@ func (x *exchange) checkUploadRules() error {
 	default:
 		return nil
 	}
-	return new(refusal(tryAgain(errcode.Overloaded, retrySoon, "the rule of "+flag+" for this key has changed during the upload; nothing was stored")))
+	return new(refusal(afterConflict("the rule of " + flag + " for this key has changed during the upload; nothing was stored")))
 }
 
 // WithoutSlot implements register.Client. So one prefix's full quota holds up no other prefix.

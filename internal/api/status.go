@@ -31,6 +31,7 @@ type errorResponse struct {
 	header     map[string]string // further headers
 	challenges []string          // the lines of WWW-Authenticate
 	body       []byte            // JSON that replaces the usual body, or nil
+	conflict   bool              // see Summary.Conflict
 	report     bool              // whether to report the cause to the operator, through Events.Failed
 }
 
@@ -39,6 +40,12 @@ func (r errorResponse) status() int { return cmp.Or(r.code.Status(), StatusClien
 // tryAgain returns a response that asks the client to repeat its request after a delay.
 func tryAgain(code errcode.Code, after time.Duration, text string) errorResponse {
 	return errorResponse{code: code, retryAfter: after, text: fmt.Sprintf("%s; try again in %ds", text, ceilSeconds(after))}
+}
+
+func afterConflict(text string) errorResponse {
+	r := tryAgain(errcode.Overloaded, retrySoon, text)
+	r.conflict = true
+	return r
 }
 
 func (r errorResponse) reported() errorResponse {
@@ -116,7 +123,7 @@ func responseFor(err error) errorResponse {
 	case errors.Is(err, register.ErrPrecondition):
 		return errorResponse{code: errcode.PreconditionFailed, text: "a condition (If-Match, If-None-Match, If-Unmodified-Since) does not hold for the key's current state; nothing was changed"}
 	case errors.Is(err, cas.ErrOvertaken): // Terraform tries again after this status
-		return tryAgain(errcode.Overloaded, retrySoon, cas.ErrOvertaken.Error()+"; nothing was changed")
+		return afterConflict(cas.ErrOvertaken.Error() + "; nothing was changed")
 	case errors.Is(err, tfstate.ErrLocked), errors.Is(err, versions.ErrHeldLease):
 		return errorResponse{code: errcode.Locked, text: err.Error() + "; nothing was changed"}
 	case errors.Is(err, versions.ErrNotKept):

@@ -141,7 +141,7 @@ func (s *machine) awaitJoin(ctx context.Context) error {
 			return "waiting for this node's share of the keys"
 		case !anyDown && (isFilling || status.Replicas < min(status.WantedReplicas, len(status.Members))):
 			return "copying keys"
-		case !anyDown && status.Replicas >= 3 && status.Survives == 0:
+		case !anyDown && status.Replicas >= 3 && status.Survives == 0 && len(status.Faults) == 0:
 			return "waiting for etcd to have three voters"
 		}
 		return ""
@@ -149,7 +149,7 @@ func (s *machine) awaitJoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	lines := overview.Merge(status, make([]apitypes.Status, len(status.Members)), time.Now()).Summary()
+	lines := overview.Merge(status, make([]apitypes.Status, len(status.Members)), time.Now(), 0).Summary()
 	if len(status.Members) == 2 {
 		lines = append(lines, "Two nodes need each other: add a third.")
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/model/errcode"
+	"github.com/estorajed/estorajed/internal/model/overview"
 	"github.com/estorajed/estorajed/internal/node/config"
 )
 
@@ -15,6 +16,7 @@ func TestTablesOfTheManualMatchTheCode(t *testing.T) {
 		{"reference/settings.md", "flags", flagsMarkdown()},
 		{"reference/commands.md", "commands", commandsMarkdown()},
 		{"reference/errors.md", "codes", codesMarkdown()},
+		{"reference/findings.md", "findings", findingsMarkdown()},
 	} {
 		path := "../../packaging/docs/" + table.page
 		begin, end := "<!-- "+table.name+": written by 'make rewrite' -->\n", "<!-- end of "+table.name+" -->\n"
@@ -66,6 +68,17 @@ func codesMarkdown() string {
 	b.WriteString("| status | code | meaning |\n| --- | --- | --- |\n")
 	for _, row := range errcode.Table {
 		fmt.Fprintf(&b, "| %d | `%s` | %s |\n", row.Status, row.Code, row.Meaning)
+	}
+	return b.String()
+}
+
+// findingsMarkdown returns the table of all findings for the manual.
+func findingsMarkdown() string {
+	var b strings.Builder
+	b.WriteString("| code | severity | meaning | next step |\n| --- | --- | --- | --- |\n")
+	example := strings.NewReplacer("NODE", "h3", "ENDS", "h1 and h3")
+	for _, c := range overview.Checks() {
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", c.Code, c.Severity, c.Meaning, example.Replace(c.Step))
 	}
 	return b.String()
 }

@@ -27,7 +27,7 @@ func status(ctx context.Context, in *invocation) error {
 	}
 	return in.show(ctx, func() (any, func(io.Writer) error, error) {
 		o, err = fetchOverview(ctx, t, o)
-		return o, func(w io.Writer) error { return writeOverview(w, o, t.config.AdminPort) }, err
+		return o, func(w io.Writer) error { return writeOverview(w, o) }, err
 	})
 }
 
@@ -82,7 +82,7 @@ func fetchOverview(ctx context.Context, t *target, prev *overview.Cluster) (*ove
 		}
 	}
 	wg.Wait()
-	o := overview.Merge(own, statuses, fetchedAt)
+	o := overview.Merge(own, statuses, fetchedAt, t.config.AdminPort)
 	if prev != nil {
 		o.ComputeRates(prev)
 	}

@@ -57,7 +57,11 @@ func TestStatusOnABadDay(t *testing.T) {
 			`2 of 2 nodes serve. All keys can be served; 48 are missing.
 The cluster may not survive one more failure.
 The copies will be back in about 1m30s.
-Too few zones: zone east is vital.
+
+Warning: some keys lack a copy. [copies_missing]
+  There is nothing to do but wait: the nodes restore the missing copies by themselves.
+Warning: too few zones: zone east is vital. [too_few_zones]
+  Spread the nodes over three zones or more, and keep three copies or more of each key.
 
 NODE  STATE    PARTITIONS  EXPECTED  KEYS  DATA  DISK FREE  REQUESTS/S  ERRORS/S  P99  TO REPAIR      VERSION  ZONE  WEIGHT
 n1    serving  64          -         -     -     -          -           -         -    -              v2       east  1
@@ -72,22 +76,22 @@ Moves: [#######-----------------------] 16 of 64 partitions have arrived, about 
 `,
 		},
 		{
-			"an outage is said once", `{"unavailable_partitions":1,"verdict":"Trouble: too few","etcd":{"trouble":"too few; no quorum"}}`,
-			"0 of 0 nodes serve. Trouble: too few.\nAlso: no quorum.\n\n",
+			"an older release tells of an outage twice", `{"unavailable_partitions":1,"verdict":"Trouble: too few","etcd":{"trouble":"too few; no quorum"}}`,
+			"0 of 0 nodes serve. Trouble: too few.\n\nOutage: some keys are not served. [keys_unavailable]\n  Bring back the nodes that the verdict names.\nWarning: no quorum. [older_release]\n",
 		},
 		{
-			"an index is being built", `{"verdict":"All keys can be served","failures_survived":1,"members":[{"name":"n1","state":"down",
+			"an index is being built", `{"verdict":"All keys can be served","failures_survived":1,"node":"n1","tokens":"ab","members":[{"name":"n1","ready":true,
 			"storage":{"index":{"progress":0.429,"reason":"there is no index yet"}}}]}`,
-			"0 of 1 nodes serve. All keys can be served.\nThe cluster survives the failure of 1 more node.\nn1 takes no part in lists until its index of keys is built: 42 % done (there is no index yet).\n",
+			"1 of 1 nodes serve. All keys can be served.\nThe cluster survives the failure of 1 more node.\n\nNote: n1 takes no part in lists until its index of keys is built: 42 % done (there is no index yet).",
 		},
 		{
-			"a node is open", `{"node":"n1","exposed":true,"members":[{"name":"n1"}],"verdict":"All keys can be served","failures_survived":2}`,
-			"0 of 1 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\nWarning: anyone who can reach n1 may read, write and delete all keys without a token.\n",
+			"a node is open", `{"node":"n1","exposed":true,"members":[{"name":"n1","ready":true}],"verdict":"All keys can be served","failures_survived":2}`,
+			"1 of 1 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\n\nWarning: anyone who can reach n1 may read, write and delete all keys without a token. [open_node]\n",
 		},
 		{
-			"a half-broken node comes first", `{"verdict":"All keys can be served","members":[{"name":"n3","state":"down"}],
+			"a half-broken node comes first", `{"node":"n1","verdict":"All keys can be served","members":[{"name":"n3","state":"down"}],
 			"faults":[{"cause":"cut","node":"n3","peers":["n1"],"text":"n1 cannot reach n3","next_step":"Check the firewalls."}]}`,
-			"n1 cannot reach n3. 0 of 1 nodes serve. All keys can be served.\nThe cluster survives no failure of a node: that takes three copies of each key.\nCheck the firewalls.\n\n",
+			"n1 cannot reach n3. 0 of 1 nodes serve. All keys can be served.\nThe cluster survives no failure of a node: that takes three copies of each key.\n\nWarning: n1 cannot reach n3. [cut]\n  Check the firewalls.\n\n",
 		},
 		{"all is well", `{"verdict":"All keys can be served","failures_survived":2}`, "0 of 0 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\n\n"},
 		{"an older release is not taken at its word", `{"node":"n1"}`, "0 of 0 nodes serve. n1 reports no trouble, but its release does not count lost copies"},
@@ -97,7 +101,7 @@ Moves: [#######-----------------------] 16 of 64 partitions have arrived, about 
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		if err := writeOverview(&out, o, 0); err != nil || !strings.HasPrefix(out.String(), tc.want) {
+		if err := writeOverview(&out, o); err != nil || !strings.HasPrefix(out.String(), tc.want) {
 			t.Errorf("%s: error %v, output:\n%s\nwant it to begin with:\n%s", tc.name, err, out.String(), tc.want)
 		}
 	}

@@ -16,20 +16,13 @@ import (
 	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
-// writeOverview prints the overview for people: the verdict, a table of the nodes, etcd and the ring, and the moves.
-func writeOverview(w io.Writer, o *overview.Cluster, adminPort int) error {
-	for _, line := range o.Summary() {
+// writeOverview prints the overview for people: the verdict, the findings, a table of the nodes, etcd and the ring, and
+// the moves.
+func writeOverview(w io.Writer, o *overview.Cluster) error {
+	for _, line := range o.Lead() {
 		fmt.Fprintln(w, printable(line))
 	}
-	for _, advice := range o.NextSteps() {
-		fmt.Fprintln(w, printable(advice.Text))
-		if advice.Command != "" {
-			fmt.Fprintln(w, "    "+printable(advice.Command))
-		}
-	}
-	for _, advice := range o.WaysOut(adminPort) {
-		fmt.Fprintf(w, "%s\n    %s\n", printable(advice.Text), printable(advice.Command))
-	}
+	writeFindings(w, o)
 	fmt.Fprintln(w)
 	if err := writeNodes(w, o); err != nil {
 		return err
@@ -39,6 +32,26 @@ func writeOverview(w io.Writer, o *overview.Cluster, adminPort int) error {
 		fmt.Fprintln(w, printable(backup))
 	}
 	return cmp.Or(writePrefixes(w, o.Prefixes), writeMoves(w, o))
+}
+
+func writeFindings(w io.Writer, o *overview.Cluster) {
+	labels := map[string]string{apitypes.SeverityNotice: "Note", apitypes.SeverityWarning: "Warning", apitypes.SeverityOutage: "Outage"}
+	if len(o.Findings) > 0 {
+		fmt.Fprintln(w)
+	}
+	for _, f := range overview.Distinct(o.Findings) {
+		remark := f.Code
+		if age := o.Age(f); age > 0 {
+			remark += ", for " + age.String()
+		}
+		fmt.Fprintf(w, "%s: %s. [%s]\n", labels[f.Severity], printable(f.Text), remark)
+		for _, step := range f.Steps() {
+			fmt.Fprintln(w, "  "+printable(step.Text))
+			if step.Command != "" {
+				fmt.Fprintln(w, "    "+printable(step.Command))
+			}
+		}
+	}
 }
 
 // writePrefixes prints the table of the rules, with what each prefix uses.

@@ -40,7 +40,7 @@ func (n *Node) bugReport(ctx context.Context) (archive []byte, missing []string,
 func (n *Node) ownBugReport() bugreport.Files {
 	c := &n.config
 	return bugreport.Files{
-		"status.json": bugreport.JSON(n.status().Within(noPrefix)), "requests.json": bugreport.JSON(n.observer.RecentRequests().WithoutClients()),
+		"status.json": bugreport.JSON(n.statusWithin(noPrefix)), "requests.json": bugreport.JSON(n.observer.RecentRequests().WithoutClients()),
 		"metrics.txt": bugreport.Metrics(c.Metrics), "goroutines.txt": bugreport.Goroutines(), "log.txt": c.RecentLog.String(),
 		"settings.json": bugreport.JSON(map[string]any{
 			"version": c.Version, "system": runtime.GOOS + "/" + runtime.GOARCH, "processors": runtime.NumCPU(), "file-system": n.fs.Kind(),

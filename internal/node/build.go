@@ -60,7 +60,8 @@ func (n *Node) initObserver() {
 	n.observer.RegisterStatus(observe.Status{
 		Node: n.fitness, Verdict: n.assessment, CertExpiry: n.certificateExpires, Connections: n.connections,
 		TokensRefused: func() bool { return n.tokenProblem() != "" }, EndingTokens: n.config.Tokens.Ending, PolicySerial: n.policy.Serial,
-		Faults: n.faults, Usage: n.observer.UsageTotals, Upkeep: n.upkeep,
+		Faults: n.faults, Findings: n.memory.Findings, Usage: n.observer.UsageTotals, Upkeep: n.upkeep,
+		PassesStrict: func() bool { return n.fitness().Ready() && n.isolation() == "" },
 	})
 }
 
@@ -85,7 +86,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		TeamMetrics: n.config.Metrics.HandlerForTeams(),
 		Limits:      n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
-		Status:   func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
+		Status:   func(mayRead func(string) bool) any { return n.statusWithin(mayRead) },
 		StatusOf: n.statusOf, Policy: n.policy, Inviter: n.newInviter(),
 		Restoring: n.policy.Restoring, Record: n.record, Without: gates{n}.without, Unsettled: func() string { return *n.unsettled.Load() },
 		Admit: n.admit, Top: n.top, TokenUses: n.tokenUses, BugReport: n.bugReport,
@@ -155,7 +156,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Start: n.identity.Start, IncarnationID: n.identity.IncarnationID, MemberSince: n.identity.MemberSince,
 		Local: o.Local(localHandler{p.replica, p.coord, n}), Feed: p.feed.After, Describe: n.describe,
 		// The other nodes.
-		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, Inspect: n.inspect, OnPeerState: n.onPeerState,
+		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, Inspect: n.inspect, Starved: n.faultState.starved, OnPeerState: n.onPeerState,
 		Wall: p.replica.Wall, OnClock: n.hearClock, Agreed: n.clock.Agreed, OnAgreed: n.clock.Adopt,
 		HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled,
 		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn, Policy: n.policy,

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"io"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -22,10 +21,29 @@ import (
 
 // faultState holds what the loops of this file have found.
 type faultState struct {
-	diagnosed  atomic.Pointer[[]health.Fault]
-	pause      atomic.Int64 // see health.Report.Pause
-	repairIdle atomic.Int64 // see health.Report.RepairIdle
-	repaired   atomic.Bool  // something was, since the last check
+	diagnosed     atomic.Pointer[[]health.Fault]
+	requests      atomic.Pointer[health.Requests] // see health.Report for this field and the next four
+	delay         atomic.Int64
+	pause         atomic.Int64
+	repairIdle    atomic.Int64
+	noDescriptors atomic.Bool
+	repaired      atomic.Bool  // something was, since the last check
+	etcdTrouble   atomic.Int64 // for how long etcd has had a problem
+}
+
+// describe adds the facts of this file to the node's report.
+func (s *faultState) describe(r *health.Report) {
+	r.Delay, r.Pause, r.RepairIdle = time.Duration(s.delay.Load()), time.Duration(s.pause.Load()), time.Duration(s.repairIdle.Load())
+	r.NoDescriptors = s.noDescriptors.Load()
+	if requests := s.requests.Load(); requests != nil {
+		r.Requests = *requests
+	}
+}
+
+func (s *faultState) starved() health.Cause {
+	var r health.Report
+	s.describe(&r)
+	return r.Starved()
 }
 
 // faults returns the half-broken nodes, as of the latest check.
@@ -36,36 +54,54 @@ func (n *Node) faults() []health.Fault {
 	return nil
 }
 
-// watchFaults diagnoses the cluster again and again, and logs each change.
-func (n *Node) watchFaults(ctx context.Context) error {
-	history, state := health.History{}, &n.faultState
-	var pending [2]ring.Partitions
+// A faultWatcher diagnoses the cluster again and again.
+type faultWatcher struct {
+	*Node
+	history  health.History
+	requests health.RequestWindow
+	pending  [2]ring.Partitions // this node's incomplete and damaged copies at the last check
+}
+
+// newFaultWatcher makes the first check. So a node that has crashed knows that it is unsteady before it gets requests.
+func newFaultWatcher(n *Node) *faultWatcher {
+	w := &faultWatcher{Node: n, history: health.NewHistory()}
+	w.check()
+	return w
+}
+
+func (w *faultWatcher) watchFaults(ctx context.Context) error {
 	for range sleep.Every(ctx, health.CheckInterval) {
-		view := n.view.Load()
-		facts := n.clusterFacts(view)
-		own, was := facts.Reports[n.identity.Node], pending
-		pending = [2]ring.Partitions{own.Incomplete, own.Damaged}
-		waitsForOthers := len(own.Unreachable) > 0 || facts.Behind()[n.identity.Node]
-		if state.repaired.Swap(false) || pending != was || own.Incomplete.Len()+own.Damaged.Len() == 0 || waitsForOthers {
-			state.repairIdle.Store(0)
-		} else {
-			state.repairIdle.Add(int64(health.CheckInterval))
-		}
-		history.Check(facts, n.etcdStatus(view, facts.Reports).Voters)
-		faults := facts.Diagnose(history)
-		state.diagnosed.Store(&faults)
-		for _, f := range faults {
-			if !slices.ContainsFunc(facts.Faults, f.Matches) {
-				n.logger.Warn("a node is half broken", "node", f.Node, "cause", string(f.Cause), "what", f.Text, "hint", f.Step)
-			}
-		}
-		for _, f := range facts.Faults {
-			if !slices.ContainsFunc(faults, f.Matches) {
-				n.logger.Info("a fault is no longer seen", "node", f.Node, "cause", string(f.Cause))
-			}
-		}
+		w.check()
 	}
 	return nil
+}
+
+func (w *faultWatcher) check() {
+	view, state, etcd := w.view.Load(), &w.faultState, w.cluster.Status()
+	if w.policy.Restoring() { // clients are kept out on purpose
+		w.requests = health.RequestWindow{}
+	}
+	state.requests.Store(new(w.requests.Add(time.Now(), w.observer.RequestCounts())))
+	state.noDescriptors.Store(lacksDescriptors(w.parts.Load().store.Status().Failed, etcd.Failed))
+	extend(&state.etcdTrouble, etcd.Problem() != "")
+
+	facts := w.clusterFacts(view)
+	own, was := facts.Reports[w.identity.Node], w.pending
+	w.pending = [2]ring.Partitions{own.Incomplete, own.Damaged}
+	waitsForOthers := len(own.Unreachable) > 0 || facts.Behind()[w.identity.Node]
+	extend(&state.repairIdle, !state.repaired.Swap(false) && w.pending == was && own.Incomplete.Len()+own.Damaged.Len() > 0 && !waitsForOthers)
+
+	w.history.Check(facts, w.etcdStatus(view, facts.Reports).Voters)
+	state.diagnosed.Store(new(facts.Diagnose(w.history)))
+}
+
+// extend adds one check to a duration if its condition goes on, and otherwise resets it.
+func extend(duration *atomic.Int64, goesOn bool) {
+	if goesOn {
+		duration.Add(int64(health.CheckInterval))
+	} else {
+		duration.Store(0)
+	}
 }
 
 // noteRepairs makes events tell watchFaults when repair has brought this node something. Hints go to other nodes.
@@ -95,27 +131,6 @@ func (v fetchedValue) Read(p []byte) (int, error) {
 		v.state.repaired.Store(true)
 	}
 	return n, err
-}
-
-const (
-	pauseTick     = 100 * time.Millisecond
-	pauseValidFor = 2 * time.Second // one pause must not look like a lasting symptom
-)
-
-// watchPauses notices when the whole process has stood still.
-func (n *Node) watchPauses(ctx context.Context) error {
-	last, pausedAt := time.Now(), time.Time{}
-	for range sleep.Every(ctx, pauseTick) {
-		now := time.Now()
-		if gap := now.Sub(last); gap >= health.LongPause {
-			n.faultState.pause.Store(int64(gap))
-			pausedAt = now
-		} else if now.Sub(pausedAt) > pauseValidFor {
-			n.faultState.pause.Store(0)
-		}
-		last = now
-	}
-	return nil
 }
 
 // inspect implements peer.Config.Inspect. Only TLS can keep a connection from a node that heartbeats would reach.

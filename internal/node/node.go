@@ -21,7 +21,7 @@
 // commands.go carries out the operator's commands. condition.go and verdict.go gather the facts that package health
 // judges, and status.go answers /_cluster_status. overview.go adds the other nodes' statuses, for the page.
 // gates.go says when nodes may be stopped or replaced.
-// faults.go looks for half-broken nodes. usage.go and bugreport.go ask all nodes, through gather.go. policy.go
+// faults.go looks for half-broken nodes, and findings.go keeps the list of findings. usage.go and bugreport.go ask all nodes, through gather.go. policy.go
 // connects package access, which keeps the tokens and rules that the cluster holds.
 package node
 
@@ -157,6 +157,7 @@ type Node struct {
 	overviewCache   shared[overview.Sources]
 	usageCache      shared[usageSamples]
 	faultState      faultState
+	memory          overview.Memory
 	fullDetector    fullDetector
 	foreign         foreignState
 	largest         atomic.Pointer[[]apitypes.Folder] // nil unless the disk is full

@@ -48,7 +48,7 @@ func config(t *testing.T, path string) Config {
 		t.Fatal(err)
 	}
 	return Config{
-		Directory: d, Settings: settings("n1"), Host: "127.0.0.1", Bind: "127.0.0.1", Weight: 1, DrainDelay: time.Millisecond, ScrubPeriod: time.Hour,
+		Directory: d, Settings: settings("n1"), Host: "127.0.0.1", Bind: "127.0.0.1", IsLoopback: true, Weight: 1, DrainDelay: time.Millisecond, ScrubPeriod: time.Hour,
 		EtcdClientPort: freePort(t, "127.0.0.1"), EtcdPeerPort: freePort(t, "127.0.0.1"),
 		Version: "test", MaxValueSize: 1 << 20, Getenv: func(string) string { return "" },
 		Metrics: observe.NewMetrics(observe.Build{Version: "test"}), Logger: hclog.NewNullLogger(),

@@ -35,7 +35,7 @@ func (n *Node) recentSources() overview.Sources { return n.overviewCache.get(n.o
 
 func (n *Node) overviewSources() overview.Sources {
 	reports := n.askForReports() // first, so that the verdict is fresh even if this takes long
-	own, v := n.statusAndVerdict()
+	own, v := n.statusAndVerdict(n.secretState())
 	s := overview.Sources{Own: own, Reports: reports, Ring: []apitypes.RingSpan{}, AdminPort: n.config.AdminPort, Now: time.Now()}
 	if self := slices.IndexFunc(own.Members, func(m apitypes.Member) bool { return m.Name == own.Node }); self >= 0 {
 		reports[ring.NodeID(own.Members[self].ID)] = n.selfReport(own)
@@ -46,7 +46,7 @@ func (n *Node) overviewSources() overview.Sources {
 	s.Links = v.Links()
 	switch {
 	case own.Waiting == "":
-		s.Ring, s.Forgotten = overview.Spans(v, true), v.Awaited()
+		s.Ring = overview.Spans(v, true)
 	case own.Unavailable > 0: // see Node.assessment
 		s.Ring = overview.Spans(health.Verdict{Cluster: v.Cluster}, true)
 	default:
@@ -62,7 +62,7 @@ func (n *Node) askForReports() map[ring.NodeID]overview.Report {
 
 // selfReport leaves out the parts of s that the other nodes know themselves.
 func (n *Node) selfReport(s apitypes.Status) overview.Report {
-	s.Moves = nil
+	s.Moves, s.Findings = nil, []apitypes.Finding{}
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m apitypes.Member) bool { return m.Name != s.Node })
 	r := overview.Report{Status: s, Traffic: n.config.Metrics.Traffic(), CertificateExpires: n.certificateExpires()}
 	if len(n.membersBelow(release.SharedHistory)) > 0 {

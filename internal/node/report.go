@@ -25,7 +25,11 @@ func (n *Node) report() health.Report {
 		Clock: clock.Now, Stored: clock.Stored, Bound: clock.Bound, Policy: n.policy.Serial(), SavedPolicy: n.policy.Saved(),
 		State: fit.State, Ready: fit.Ready(), Epoch: view.Table.Epoch, Full: n.diskFull(), SlowSync: p.replica.SlowSync(),
 		Incomplete: ring.NewPartitions(p.repair.Incomplete()), Damaged: ring.NewPartitions(p.store.UntrustedPartitions()),
-		SyncTime: n.disk.SyncTime(), Pause: time.Duration(n.faultState.pause.Load()), RepairIdle: time.Duration(n.faultState.repairIdle.Load()),
+		SyncTime: n.disk.SyncTime(), Dropouts: map[ring.NodeID]health.Dropouts{},
+	}
+	n.faultState.describe(&s)
+	if fit.State == health.ReadOnly {
+		s.DiskError = systemError(p.store.Status().Failed)
 	}
 	for _, m := range view.Members {
 		other := p.peers.To(m.Node)
@@ -37,6 +41,9 @@ func (n *Node) report() health.Report {
 		}
 		if path, ok := other.Path(); ok {
 			s.Paths = append(s.Paths, path)
+		}
+		if d := other.Dropouts(); d.AreRecent(at) {
+			s.Dropouts[m.Node] = d
 		}
 	}
 	return s

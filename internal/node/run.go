@@ -68,7 +68,8 @@ func (n *Node) run(ctx context.Context) error {
 // each after the parts that it uses. It returns early if ctx ends.
 func (n *Node) start(ctx context.Context, t *tasks) error {
 	taskCtx := context.WithoutCancel(ctx) // for tasks that run until Node.stop ends them
-	t.api = t.launch(taskCtx, func(ctx context.Context) error { return n.server.Serve(ctx, n.listener) }, n.watchCertificates, n.watchTokenFile)
+	t.api = t.launch(taskCtx, func(ctx context.Context) error { return n.server.Serve(ctx, n.listener) }, n.watchCertificates, n.watchTokenFile,
+		(&findingsKeeper{Node: n}).run)
 	t.admin = t.launch(taskCtx, n.serveAdmin)
 	if n.parts.Load() == nil {
 		if err := n.form(ctx); err != nil {
@@ -114,13 +115,14 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	if ctx.Err() != nil {
 		return nil
 	}
+	faults := newFaultWatcher(n)
 	n.phase.Store(health.Serving)
 	n.logger.Info("serving", "name", n.identity.Name, "address", n.Address(), "number", int(n.identity.Node), "epoch", n.table().Epoch)
 	n.warnOfLargeQuotas()
 	if n.config.Serving != nil {
 		n.config.Serving()
 	}
-	t.repair = t.launch(taskCtx, p.repair.Run, n.chain.Expirer.Run, n.chain.Ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks, n.watchFaults, n.watchPauses, n.runHistory, gates{n}.settle)
+	t.repair = t.launch(taskCtx, p.repair.Run, n.chain.Expirer.Run, n.chain.Ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks, faults.watchFaults, n.faultState.watchDelays, n.runHistory, gates{n}.settle)
 	return nil
 }
 

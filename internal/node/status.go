@@ -13,6 +13,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/base/release"
+	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/cluster/peer"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
@@ -119,25 +120,36 @@ func (n *Node) look(ctx context.Context, k key.Key, id ring.NodeID, epoch uint64
 }
 
 func (n *Node) status() apitypes.Status {
-	s, _ := n.statusAndVerdict()
+	s, _ := n.statusAndVerdict(n.secretState())
 	return s
 }
 
-// statusAndVerdict also returns the verdict behind the status. It is zero while the node is forming its cluster.
-func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
-	s := apitypes.Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []apitypes.Member{}, Moves: []string{}, Faults: []health.Fault{}}
+// secretState returns apitypes.Status.Secret. It reads files.
+func (n *Node) secretState() string {
+	switch {
+	case n.config.SecretState == nil:
+		return ""
+	case n.DiskHangs(), n.faultState.noDescriptors.Load(): // the file is not to blame
+		return apitypes.SecretCurrent
+	}
+	return n.config.SecretState()
+}
+
+// statusAndVerdict also returns the verdict behind the status. It is zero while the node is forming its cluster. The
+// findings are the remembered ones.
+func (n *Node) statusAndVerdict(secret string) (s apitypes.Status, _ health.Verdict) {
+	defer n.memory.Complete(&s)
+	s = apitypes.Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Secret: secret, Members: []apitypes.Member{}, Moves: []string{}, Faults: []health.Fault{}}
 	s.Rules, s.Prefixes, s.Own = n.rules.Load().Digest(), n.prefixStatuses(), n.policy.OwnSettings()
 	s.Exposed = new(!n.config.IsLoopback && !n.config.Tokens.Required() && (n.config.Certificates == nil || !n.config.Mutual))
 	if s.CA = n.caPin(); n.policy.Held() {
 		s.Policy = n.policy.Serial()
 	}
-	if n.config.SecretState != nil {
-		s.Secret = n.config.SecretState()
-	}
 	parts := n.parts.Load()
 	if parts == nil {
 		s.Etcd, s.Waiting = n.etcdStatus(nil, nil), n.waitReason()
-		s.Etcd.Problem, s.Verdict = n.nodeProblem(false), notServing+s.Waiting
+		s.Problems, s.Etcd.Problem = n.ownProblems(nil, false)
+		s.Verdict = notServing + s.Waiting
 		s.Members = append(s.Members, n.memberStatus(n.initialMember))
 		return s, health.Verdict{}
 	}
@@ -154,7 +166,8 @@ func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 	if n.serving() {
 		setCounts(&s, v.Assessment)
 		s.Faults, s.Survives = append(s.Faults, v.Faults...), v.Survives(s.Etcd.Voters)
-		s.Verdict, s.Outlook, s.Etcd.Problem = v.String(), v.Outlook(movesOf(moves)), n.nodeProblem(v.Served())
+		s.Verdict, s.Outlook, s.Forgotten = v.String(), v.Outlook(movesOf(moves)), v.Awaited()
+		s.Problems, s.Etcd.Problem = n.ownProblems(v.Reports, v.Served())
 		s.Verdict, s.Warnings = health.Join(s.Verdict, n.longValuesProblem()), n.foreignWarnings(view)
 		if s.Restoring {
 			s.Verdict = "No keys are served yet: " + n.restoreProblem()
@@ -165,7 +178,8 @@ func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 	} else {
 		a, _ := n.assessment()
 		setCounts(&s, a)
-		s.Waiting, s.Etcd.Problem = n.waitReason(), n.nodeProblem(false)
+		s.Problems, s.Etcd.Problem = n.ownProblems(nil, false)
+		s.Waiting = n.waitReason()
 		s.Verdict = notServing + s.Waiting
 	}
 	s.Members = n.memberStatuses(view, v.Reports)
@@ -190,9 +204,11 @@ func (n *Node) memberStatuses(view *cluster.View, reports map[ring.NodeID]health
 		member := n.memberStatus(m)
 		if m.Node != n.identity.Node {
 			applyPeerStatus(&member, peers[m.Node])
+			member.LookupFails = socket.LookupFails(member.Address)
 		}
 		member.Partitions, member.Primary = held[m.Node], primary[m.Node]
 		member.Incomplete, member.Full = reports[m.Node].Incomplete.Len(), reports[m.Node].Full
+		member.DiskError, member.Recent = reports[m.Node].DiskError, reports[m.Node].Requests
 		member.Full = member.Full || member.Storage != nil && member.Storage.RefusedBytes > 0
 		member.Weight, member.Drained, member.Leaving = intent.Weight(m), intent.IsDraining(m), intent.Nodes[m.Name].Remove
 		member.GaveBack = member.Drained && intent.Nodes[m.Name].Full
@@ -252,6 +268,9 @@ func (n *Node) memberStatus(m cluster.Member) apitypes.Member {
 	}
 	fit := n.fitness()
 	member.State, member.Ready, member.Reason = fit.State, fit.Ready(), fit.NotReady
+	if end := n.certificateExpires(); !end.IsZero() {
+		member.CertificateExpires = end.UTC().Format(time.RFC3339)
+	}
 	if parts := n.parts.Load(); parts != nil {
 		status := parts.store.Status()
 		member.Epoch = n.table().Epoch
@@ -279,6 +298,8 @@ func applyPeerStatus(m *apitypes.Member, p peer.Status) {
 		}
 	case m.State.UnfitCause() != "":
 		m.Reason = "its " + m.State.UnfitCause()
+	case m.State == health.ReadOnly:
+		m.Reason = health.Join("its disk has failed", p.Report.DiskError)
 	case !p.Ready:
 		m.Reason = "it says that it is not ready"
 	default:

@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/model/ring"
@@ -35,7 +36,7 @@ func (n *Node) verdict(view *cluster.View) health.Verdict {
 
 func (n *Node) clusterFacts(view *cluster.View) health.Cluster {
 	return health.Cluster{
-		Table: view.Table, Replicas: view.Settings.Replicas, MaxVoters: view.Settings.MaxVoters, Name: view.NameOf,
+		Self: n.identity.Node, Now: time.Now(), Table: view.Table, Replicas: view.Settings.Replicas, MaxVoters: view.Settings.MaxVoters, Name: view.NameOf,
 		Members: n.cluster.Intent().RingMembers(view.Members), Forgotten: view.Unreplaced(), Reports: n.reports(view), Faults: n.faults(),
 	}
 }
@@ -81,18 +82,12 @@ func (n *Node) assessment() (a ring.Assessment, known bool) {
 	return ring.Assessment{}, false
 }
 
-// problem says in one line what is wrong with a serving node or its cluster, and how to fix it. It returns "" if
-// nothing is wrong.
+// problem says in one line what is wrong with a serving node or its cluster. It returns "" if nothing is.
 func (n *Node) problem() string {
 	if !n.serving() {
-		return n.nodeProblem(true)
+		return n.memory.Trouble()
 	}
-	v := n.verdict(n.view.Load())
-	var problems []string
-	for _, f := range v.Faults {
-		problems = append(problems, f.Text)
-	}
-	return health.Join(append(problems, n.restoreProblem(), v.Trouble(), n.longValuesProblem(), n.nodeProblem(v.Served()))...)
+	return health.Join(n.memory.Trouble(), n.restoreProblem(), n.verdict(n.view.Load()).Trouble(), n.longValuesProblem())
 }
 
 // cutOff implements api.Config.CutOff.
@@ -121,9 +116,13 @@ func (n *Node) isolation() string {
 		v = facts.Verdict(v)
 	}
 	if !v.Isolated(n.identity.Node) {
-		return ""
+		return v.Unsteadiness()
 	}
-	return health.Join(v.Trouble(), n.linkProblem())
+	why := "this node is cut off: " + v.Trouble()
+	if len(lossy) > 0 {
+		why += "; large messages between this node and " + health.And(v.Names(lossy)) + " are late or lost"
+	}
+	return why
 }
 
 // lossyPeers returns the peers to or from which large packets are lost.
@@ -138,25 +137,41 @@ func (n *Node) lossyPeers() (nodes []ring.NodeID) {
 	return nodes
 }
 
-func (n *Node) linkProblem() string {
-	lossy := n.lossyPeers()
-	if len(lossy) == 0 {
-		return ""
+// etcdPatience is how long etcd may be without a leader before that is a finding. An election takes less.
+const etcdPatience = 5 * time.Second
+
+// ownProblems returns what only this node can tell, as a list and as the line for apitypes.Etcd.Problem. reports has the
+// members that are up.
+func (n *Node) ownProblems(reports map[ring.NodeID]health.Report, keysServed bool) (problems []apitypes.Problem, line string) {
+	add := func(code, text string, counts bool) {
+		if line = health.Join(line, text); text != "" && counts {
+			problems = append(problems, apitypes.Problem{Code: code, Text: text})
+		}
 	}
-	names := health.Cluster{Name: n.nameOf}.Names(lossy)
-	return "large packets between this node and " + strings.Join(names, ", ") + " are lost: check the MTU of the path"
+	etcd := n.cluster.Status()
+	isCertain := etcd.Failed != nil || len(etcd.Alarms) > 0 || etcd.VotersDiffer // all else is inferred from timeouts
+	isStarved := 2*len(reports) > etcd.Members && starvationExplains(n.faults(), n.identity.Name, etcd.Voters)
+	text := etcd.Problem()
+	if text != "" && keysServed {
+		text += "; keys are served"
+	}
+	hasLasted := !etcd.Starting && time.Duration(n.faultState.etcdTrouble.Load()) >= etcdPatience
+	add(apitypes.EtcdTrouble, text, (isCertain || hasLasted && !isStarved) && !n.faultState.noDescriptors.Load())
+	add(apitypes.ClockWrong, n.clockProblem(), true)
+	add(apitypes.CertificateExpired, n.certificateProblem(), true)
+	if open, limit := n.connections(); open >= limit {
+		add(apitypes.ConnectionsUsedUp, fmt.Sprintf("all %d connections are in use, so further ones are closed after one request, and may get 429", limit), true)
+	}
+	add(apitypes.GuardsDiffer, health.Join(slices.Clone(etcd.GuardGaps)...), true)
+	add(apitypes.TokenFileIgnored, n.tokenProblem(), true)
+	return problems, line
 }
 
-// nodeProblem is the part of Node.problem that does not concern the copies.
-func (n *Node) nodeProblem(keysServed bool) string {
-	status := n.cluster.Status()
-	msg := status.Problem()
-	if msg != "" && keysServed {
-		msg += "; keys are served"
+// starvationExplains reports whether starved nodes can be why etcd does not answer: this one, or half of the voters.
+func starvationExplains(faults []health.Fault, self string, voters []cluster.Voter) bool {
+	isStarved := func(name string) bool {
+		return slices.ContainsFunc(faults, func(f health.Fault) bool { return f.Node == name && f.Cause.Starves() && !f.Past })
 	}
-	msg = health.Join(msg, n.clockProblem(), n.certificateProblem())
-	if open, limit := n.connections(); open >= limit {
-		msg = health.Join(msg, fmt.Sprintf("all %d connections are in use, so further ones are closed after one request, and may get 429", limit))
-	}
-	return health.Join(slices.Concat([]string{msg}, status.GuardGaps, []string{n.tokenProblem()})...)
+	fed := slices.DeleteFunc(slices.Clone(voters), func(v cluster.Voter) bool { return isStarved(v.Name) })
+	return isStarved(self) || len(fed) < len(voters) && 2*len(fed) <= len(voters)
 }

@@ -74,7 +74,7 @@ func (n *Network) Inspect(ctx context.Context, address string) error {
 	switch {
 	case err == nil:
 		c.Close()
-	case dialCtx.Err() != nil && hangsUp(ctx, address):
+	case dialCtx.Err() != nil && n.answersSmallPackets(ctx, address):
 		return ErrLargePacketsLost
 	}
 	return err
@@ -86,19 +86,15 @@ func (n *Network) Distrusts(ctx context.Context, address string) bool {
 	return isUnknown
 }
 
-// hangsUp reports whether a server closes a connection on which nothing is sent. The kernel of a frozen one does not.
-func hangsUp(ctx context.Context, address string) bool {
+// answersSmallPackets reports whether a handshake ends in time if its packets are small.
+func (n *Network) answersSmallPackets(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout/2)
 	defer cancel()
-	c, err := socket.Dial(ctx, address)
-	if err != nil {
-		return false
+	c, err := n.Dial(socket.WithSmallSegments(ctx), address)
+	if err == nil {
+		c.Close()
 	}
-	defer c.Close()
-	defer context.AfterFunc(ctx, func() { c.Close() })()
-	_ = c.(interface{ CloseWrite() error }).CloseWrite() // the read reports a broken connection
-	_, err = c.Read(make([]byte, 1))
-	return err == io.EOF
+	return err == nil
 }
 
 // ErrSpeaksTLS explains why a node without TLS gets no answer from another.

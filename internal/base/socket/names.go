@@ -45,6 +45,7 @@ type entry struct {
 	err       error         // why there are no addresses; nil before the first result
 	running   chan struct{} // closed when the present lookup ends; nil if there is none
 	began     time.Time     // of that lookup
+	failedAt  time.Time     // when the last lookup ended; zero if it has succeeded
 }
 
 func (e entry) hasResult() bool { return e.addresses != nil || e.err != nil }
@@ -61,6 +62,13 @@ func AwaitName(ctx context.Context, host string) {
 	if IsName(host) && !names.get(host).hasResult() {
 		_, _ = names.lookUp(ctx, host)
 	}
+}
+
+// LookupFails reports whether the last lookup for an address has failed, even if Dial has its earlier result. A name is
+// looked up only for a new connection, so an old failure tells nothing.
+func LookupFails(address string) bool {
+	host, _, _ := net.SplitHostPort(address) // a bad address was never looked up
+	return time.Since(names.get(host).failedAt) < lookupTimeout
 }
 
 // Addresses returns the last addresses of each name, for Remember in a later process.
@@ -129,6 +137,9 @@ func (b *book) update(e *entry, host string) {
 	defer b.mu.Unlock()
 	if err == nil || isNotFound(err) || e.addresses == nil {
 		e.addresses, e.err = addresses, err
+	}
+	if e.failedAt = time.Now(); err == nil {
+		e.failedAt = time.Time{}
 	}
 	close(e.running)
 	e.running = nil

@@ -76,6 +76,9 @@ func TestRememberedAddressesServeAllDialers(t *testing.T) {
 	if err := Knock(t.Context(), address, time.Minute); err != nil {
 		t.Error(err)
 	}
+	if !LookupFails(address) || LookupFails(l.Addr().String()) {
+		t.Error("want a failed lookup of the name, and none of the address")
+	}
 	if got, err := Resolver().LookupHost(t.Context(), "n1.test"); len(got) != 2 {
 		t.Errorf("got %v, %v; want both addresses", got, err)
 	}

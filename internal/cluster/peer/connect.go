@@ -156,6 +156,7 @@ func (p *Peer) run(ctx context.Context) {
 // setSession makes s the peer's current session.
 func (p *Peer) setSession(s *session) {
 	prev, now := p.link.Load(), time.Now()
+	p.dropouts.noteBegin(s)
 	p.link.Store(&linkState{session: s, since: now, start: s.handshake.GetStart()})
 	if onUp := p.peers.config.Events.Up; onUp != nil {
 		onUp(p.node, s.handshake.GetStart(), now.Sub(prev.since))

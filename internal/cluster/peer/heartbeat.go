@@ -51,7 +51,7 @@ func (s *session) heartbeatLoop() {
 			latestBeat = now
 			seq++
 			s.sentAt[seq%uint64(len(s.sentAt))].Store(int64(now.Sub(s.began)))
-			_ = s.heartbeats.Send(&wire.Beat{Number: seq}) // receiveHeartbeats handles a broken stream
+			_ = s.heartbeats.Send(&wire.Beat{Number: seq, Starved: string(s.peer.peers.starved())}) // receiveHeartbeats handles a broken stream
 			s.expireCalls(now)
 		}
 		select {
@@ -119,11 +119,20 @@ func (s *session) recordPeerState(state *wire.State, at time.Time) {
 		Lossy: convertAll[ring.NodeID](state.GetLossy()), Remoteness: time.Duration(state.GetRemoteness()), SlowSync: time.Duration(state.GetSlowSync()),
 		SyncTime: time.Duration(state.GetSyncTime()), Pause: time.Duration(state.GetPause()), RepairIdle: time.Duration(state.GetRepairIdle()),
 		Lags: convertMap[ring.NodeID, time.Duration](state.GetLags()), At: at,
+		Delay: time.Duration(state.GetDelay()), NoDescriptors: state.GetNoDescriptors(), DiskError: truncateText(state.GetDiskError()),
+		Requests: health.Requests{
+			Total: state.GetRequests(), Failed: state.GetFailedRequests(), Slow: state.GetSlowRequests(),
+			Minutes: int(state.GetRequestMinutes()), Past: state.GetRequestsPast(),
+		},
+		Dropouts: decodeDropouts(state.GetDropouts()),
 	}
 	for _, p := range state.GetPaths() {
-		reported.Paths = append(reported.Paths, health.Path{Node: ring.NodeID(p.GetNode()), RTT: time.Duration(p.GetRoundTrip()), Obstacle: health.Cause(p.GetObstacle())})
+		reported.Paths = append(reported.Paths, health.Path{
+			Node: ring.NodeID(p.GetNode()), RTT: time.Duration(p.GetRoundTrip()), Obstacle: health.Cause(p.GetObstacle()), Starved: health.Cause(p.GetStarved()),
+		})
 	}
 	self := s.peer.peers.config.Node
+	s.peer.dropouts.learn(reported.Dropouts[self], decodeDropouts(state.GetKeptDropouts())[self])
 	if prev := s.reported.Swap(reported); prev != nil && slices.Contains(prev.Lossy, self) != slices.Contains(reported.Lossy, self) {
 		s.resetBulk()
 	}
@@ -153,7 +162,7 @@ func (p *Peers) state() *wire.State {
 	}
 	var paths []*wire.Path
 	for _, path := range s.Paths {
-		paths = append(paths, &wire.Path{Node: uint32(path.Node), RoundTrip: int64(path.RTT), Obstacle: string(path.Obstacle)})
+		paths = append(paths, &wire.Path{Node: uint32(path.Node), RoundTrip: int64(path.RTT), Obstacle: string(path.Obstacle), Starved: string(path.Starved)})
 	}
 	lossy := p.reviewLinks()
 	return &wire.State{
@@ -163,6 +172,9 @@ func (p *Peers) state() *wire.State {
 		Stored: uint64(s.Stored), Bound: uint64(s.Bound), Agreed: agreed, Policy: s.Policy, SavedPolicy: s.SavedPolicy,
 		Full: s.Full, Incomplete: []byte(s.Incomplete), Damaged: []byte(s.Damaged),
 		Unreachable: convertAll[uint32](s.Unreachable), Behind: convertAll[uint32](s.Behind), Lags: convertMap[uint32, int64](s.Lags),
+		Delay: int64(s.Delay), NoDescriptors: s.NoDescriptors, DiskError: truncateText(s.DiskError), Dropouts: encodeDropouts(s.Dropouts),
+		Requests: s.Requests.Total, FailedRequests: s.Requests.Failed, SlowRequests: s.Requests.Slow,
+		RequestMinutes: uint32(s.Requests.Minutes), RequestsPast: s.Requests.Past, KeptDropouts: encodeDropouts(p.keptDropouts()),
 	}
 }
 
@@ -189,7 +201,7 @@ func (s *server) Pulse(stream grpc.BidiStreamingServer[wire.Beat, wire.Beat]) er
 		if err != nil {
 			return nil
 		}
-		s.peers.noteCall(ring.NodeID(callerHello(stream.Context()).GetNode()))
+		s.peers.noteCall(ring.NodeID(callerHello(stream.Context()).GetNode()), health.Cause(beat.GetStarved()))
 		if err := stream.Send(&wire.Beat{Number: beat.GetNumber(), State: s.peers.state(), Start: s.peers.config.Start}); err != nil {
 			return err
 		}

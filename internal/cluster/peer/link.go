@@ -19,9 +19,12 @@ const (
 	probeBytes    = 16 << 10
 	probeInterval = 1 * time.Second // also the least time that a probe may take
 	probesLost    = 2               // in a row; then the path counts as lossy
+	// A probe that is late proves nothing about the MTU. So it is repeated in small packets. Only if so many of those pass
+	// in a row, and none in large packets, is random loss unlikely.
+	narrowProofs = 3
 )
 
-var errLossy = errors.New("large packets to it are lost")
+var errLossy = errors.New("large messages to it are late or lost")
 
 // Link describes the way to the peer. Only Lossy is known while the peer is down.
 func (p *Peer) Link() health.Link {
@@ -66,7 +69,7 @@ func (p *Peer) probeLoop(ctx context.Context) {
 		}
 	}
 	defer hangUp()
-	lost := 0
+	lost, narrow := 0, 0
 	for range sleep.Every(ctx, probeInterval) {
 		s := p.link.Load().session
 		address, known := p.peers.config.Address(p.node)
@@ -82,7 +85,8 @@ func (p *Peer) probeLoop(ctx context.Context) {
 		}
 		timedOut, err := s.probe(ctx, conn)
 		if err == nil {
-			lost = 0
+			lost, narrow = 0, 0
+			p.narrow.Store(false)
 			p.setLossy(false)
 			continue
 		}
@@ -91,8 +95,26 @@ func (p *Peer) probeLoop(ctx context.Context) {
 			if lost++; lost >= probesLost {
 				p.setLossy(true)
 			}
+			if narrow++; !p.passesInSmallPackets(ctx, address) {
+				narrow = 0
+			}
+			p.narrow.Store(narrow >= narrowProofs)
 		}
 	}
+}
+
+func (p *Peer) passesInSmallPackets(ctx context.Context, address string) bool {
+	s := p.link.Load().session
+	if s == nil {
+		return false
+	}
+	conn, err := p.peers.newClient(address, streamWindow, p.peers.dialSmall)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	_, err = s.probe(ctx, conn)
+	return err == nil
 }
 
 // probe sends one large heartbeat, and waits for the answer.
@@ -102,7 +124,7 @@ func (s *session) probe(ctx context.Context, conn *grpc.ClientConn) (timedOut bo
 	timer := time.AfterFunc(probeInterval+4*time.Duration(s.rtt.Load()), cancel)
 	stream, err := wire.NewPeerClient(conn).Pulse(s.withHandshake(ctx, 0))
 	if err == nil {
-		_ = stream.Send(&wire.Beat{Padding: make([]byte, probeBytes)}) // Recv reports a broken stream
+		_ = stream.Send(&wire.Beat{Padding: make([]byte, probeBytes), Starved: string(s.peer.peers.starved())}) // Recv reports a broken stream
 		_, err = stream.Recv()
 	}
 	return !timer.Stop(), err

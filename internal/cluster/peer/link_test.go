@@ -14,6 +14,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/cluster/peer/wire"
+	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/key"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/testing/poll"
@@ -21,8 +22,9 @@ import (
 
 // A narrowPath loses large packets while it is set. Like TCP, a connection then delivers nothing more.
 type narrowPath struct {
-	set   atomic.Bool
-	stuck atomic.Int32 // connections
+	set       atomic.Bool
+	congested atomic.Bool  // long writes get stuck in small packets too
+	stuck     atomic.Int32 // connections
 }
 
 func (p *narrowPath) dial(ctx context.Context, address string) (net.Conn, error) {
@@ -48,7 +50,7 @@ type narrowConn struct {
 }
 
 func (c *narrowConn) Write(b []byte) (int, error) {
-	if c.path.set.Load() && min(len(b), c.segment) > 4000 {
+	if c.path.set.Load() && min(len(b), c.segment) > 4000 || c.path.congested.Load() && len(b) > 4000 {
 		c.path.stuck.Add(1)
 		<-c.closed
 	}
@@ -97,6 +99,43 @@ func TestBothEndsNoticeThatLargePacketsAreLost(t *testing.T) {
 	path.set.Store(false)
 	poll.UntilTrue(t, testTimeout, "the path has healed", func() bool { return !there.Link().Lossy && !back.Link().Lossy })
 	poll.Until(t, testTimeout, upload)
+}
+
+func TestMTUIsBlamedOnlyIfSmallPacketsPass(t *testing.T) {
+	t.Parallel()
+	path, _, there, _ := startNarrowPair(t)
+	obstacle := func() health.Cause { p, _ := there.Path(); return p.Obstacle }
+	path.congested.Store(true)
+	poll.UntilTrue(t, 2*testTimeout, "the probes have failed often", func() bool {
+		if obstacle() == health.LargePacketsLost {
+			t.Fatal("a congested path is blamed for its MTU")
+		}
+		return path.stuck.Load() > 2*narrowProofs && obstacle() == health.SlowLink
+	})
+	path.set.Store(true)
+	path.congested.Store(false)
+	poll.UntilTrue(t, 2*testTimeout, "the MTU is blamed", func() bool { return obstacle() == health.LargePacketsLost })
+}
+
+func TestHeartbeatsTellOfStarvationAndDropouts(t *testing.T) {
+	t.Parallel()
+	network := newNetwork(t)
+	c := network.config(2, 1)
+	c.Starved = func() health.Cause { return health.CPUShortage }
+	server, client := network.start(c), network.start(network.config(1, 1))
+	peer := waitUp(t, client.To(2))
+	waitUp(t, server.To(1))
+	poll.UntilTrue(t, testTimeout, "the starvation is known", func() bool { p, _ := peer.Path(); return p.Starved == health.CPUShortage })
+	server.stop(t)
+	poll.UntilTrue(t, testTimeout, "the peer is down", func() bool { return !peer.Up() })
+	if d := peer.Dropouts(); d.Count > 0 {
+		t.Errorf("after an orderly stop: %+v", d)
+	}
+	network.start(network.config(2, 2))
+	waitUp(t, peer).link.Load().session.end(DownBroken, errRestarted)
+	if d := waitUp(t, peer).Dropouts(); d.Count != 1 || d.Crashes != 0 {
+		t.Errorf("after a broken connection: %+v", d)
+	}
 }
 
 func TestRequestsPassAPathThatLosesLargePackets(t *testing.T) {

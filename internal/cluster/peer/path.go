@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/sleep"
+	"github.com/estorajed/estorajed/internal/base/socket"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/ring"
 )
@@ -22,41 +23,75 @@ const (
 
 // Path describes the link to the peer. ok is false if the peer shows no sign of life.
 func (p *Peer) Path() (path health.Path, ok bool) {
-	s, calledAt := p.link.Load().session, p.calledAt.Load()
+	s, call := p.link.Load().session, p.lastCall.Load()
+	hasCalled := call != nil && time.Since(call.at) <= callValidFor
+	if hasCalled {
+		path.Starved = call.starved
+	}
 	if path.Node = p.node; s != nil {
 		path.RTT = time.Duration(s.rtt.Load())
 	}
 	switch obstacle := p.obstacle.Load(); {
 	case obstacle != nil:
 		path.Obstacle = *obstacle
-	case s == nil && (calledAt == nil || time.Since(*calledAt) > callValidFor):
+	case s == nil && !hasCalled:
 		return path, false
-	case p.lossy.Load():
+	case p.narrow.Load():
 		path.Obstacle = health.LargePacketsLost
+	case p.LookupFails():
+		path.Obstacle = health.LookupFailed
 	case s == nil:
 		path.Obstacle = health.Cut
+	case p.lossy.Load():
+		path.Obstacle = health.SlowLink
 	}
 	return path, true
 }
 
+// LookupFails reports whether a recent lookup of the peer's name has failed, and none has succeeded since.
+func (p *Peer) LookupFails() bool {
+	address, _ := p.peers.config.Address(p.node)
+	return socket.LookupFails(address)
+}
+
+// A heartbeatCall is a peer's heartbeat that has arrived.
+type heartbeatCall struct {
+	at      time.Time
+	starved health.Cause
+}
+
+func (p *Peers) starved() health.Cause {
+	if p.config.Starved == nil {
+		return ""
+	}
+	return p.config.Starved()
+}
+
 // noteCall notes that a node's heartbeat has arrived.
-func (p *Peers) noteCall(node ring.NodeID) {
+func (p *Peers) noteCall(node ring.NodeID, starved health.Cause) {
+	if !starved.Starves() {
+		starved = ""
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if peer := p.peers[node]; peer != nil {
-		peer.calledAt.Store(new(time.Now()))
+		peer.lastCall.Store(&heartbeatCall{time.Now(), starved})
 	}
 }
 
 func (p *Peer) inspectLoop(ctx context.Context) {
-	last := time.Now()
+	last, narrow := time.Now(), 0
 	for now := range sleep.Every(ctx, inspectInterval) {
 		address, known := p.peers.config.Address(p.node)
 		if !known || p.Up() && now.Sub(last) < inspectUpInterval && !p.peers.knowOfObstacle() {
 			continue
 		}
 		var obstacle *health.Cause
-		if cause := p.peers.config.Inspect(ctx, address, p.Up()); cause != "" {
+		cause := p.peers.config.Inspect(ctx, address, p.Up())
+		if narrow++; cause != health.LargePacketsLost {
+			narrow = 0
+		}
+		if cause != "" && (cause != health.LargePacketsLost || narrow >= narrowProofs) {
 			obstacle = &cause
 		}
 		p.obstacle.Store(obstacle)

@@ -124,6 +124,7 @@ type Config struct {
 	Describe func(topic string) ([]byte, error)
 	// Inspect tells what would keep a new connection from a node that runs, or returns "". May be nil.
 	Inspect func(ctx context.Context, address string, isUp bool) health.Cause
+	Starved func() health.Cause // see health.Path.Starved; may be nil
 	// OnPeerState is called with the state that another node reports. The callback should advance this node's clock to
 	// Report.Clock. Otherwise a write that this node forwards to the other node could arrive already expired, because
 	// this node computes the write's deadline from its own clock. May be nil.
@@ -320,9 +321,11 @@ type Peer struct {
 	node   ring.NodeID
 	link   atomic.Pointer[linkState]
 	minRTT atomic.Int64 // see health.Link.RTT
-	lossy  atomic.Bool  // this node's large packets do not reach the peer
+	lossy  atomic.Bool  // this node's large messages do not reach the peer in time
+	narrow atomic.Bool  // they do if their packets are small, so the MTU is wrong
 
-	calledAt atomic.Pointer[time.Time]    // when the peer's latest heartbeat arrived
+	dropouts dropoutLog
+	lastCall atomic.Pointer[heartbeatCall]
 	obstacle atomic.Pointer[health.Cause] // the latest result of Config.Inspect; nil if it found none
 }
 

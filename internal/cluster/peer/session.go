@@ -210,6 +210,7 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	first := s.endState == nil
 	if first {
 		s.endState = &endState{reason, cause, time.Now()}
+		p.dropouts.noteEnd(s, reason)
 		// Store the link state while holding the lock. After the unlock, another goroutine may see that this session
 		// has ended and open a new session. A Store call after the unlock could overwrite the new session's link state.
 		p.link.Store(&linkState{

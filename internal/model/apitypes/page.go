@@ -34,21 +34,13 @@ type Overview struct {
 	Links []health.LinkState `json:"links"` // from each node that this one reaches
 }
 
-// The values of Overview.Severity.
-const (
-	SeverityOK      = "ok"
-	SeverityWarning = "warning" // all keys are served, but something needs attention
-	SeverityOutage  = "outage"  // some requests at this node fail
-)
-
 // An OverviewMember is a Member, with what that node says of itself.
 type OverviewMember struct {
 	Member
-	Missed             int    `json:"missed_keys"` // keys whose writes the node has yet to receive
-	CatchingUp         bool   `json:"catching_up"`
-	StateText          string `json:"state_text"`
-	VersionText        string `json:"version_text"`
-	CertificateExpires string `json:"certificate_expires,omitempty"` // RFC 3339; empty without TLS
+	Missed      int    `json:"missed_keys"` // keys whose writes the node has yet to receive
+	CatchingUp  bool   `json:"catching_up"`
+	StateText   string `json:"state_text"`
+	VersionText string `json:"version_text"`
 }
 
 // Traffic counts a node's requests for keys since its start.
@@ -63,12 +55,6 @@ type Traffic struct {
 type Bucket struct {
 	Seconds float64 `json:"le"`
 	Count   uint64  `json:"count"`
-}
-
-// An Advice is one thing that an operator can do.
-type Advice struct {
-	Text    string `json:"text"`
-	Command string `json:"command"` // quoted for a shell; may be empty
 }
 
 // A RingSpan describes neighbouring partitions that are alike.

@@ -22,8 +22,13 @@ type Status struct {
 	Outlook     string `json:"outlook,omitempty"`   // when the missing copies will be back
 	ZoneRisk    string `json:"zone_risk,omitempty"` // set if the loss of one zone would stop keys from being served
 
-	Faults   []health.Fault `json:"faults"`             // the half-broken nodes; nil in releases before 0.6
-	Warnings []string       `json:"warnings,omitempty"` // about other clusters; whole sentences, with what to do
+	Findings []Finding `json:"findings"` // all that needs attention, the most urgent first; nil in releases before 0.7
+
+	// What findings are made from, beside the other fields.
+	Faults    []health.Fault `json:"faults"`                    // the half-broken nodes; nil in releases before 0.6
+	Problems  []Problem      `json:"problems,omitempty"`        // those that only the answering node can tell
+	Warnings  []string       `json:"warnings,omitempty"`        // about other clusters; whole sentences, with what to do
+	Forgotten []string       `json:"forgotten_nodes,omitempty"` // set if the members are too few to hold their copies
 
 	Waiting   string     `json:"waiting,omitempty"`
 	Members   []Member   `json:"members"`
@@ -44,6 +49,8 @@ type Status struct {
 	Restoring bool        `json:"restoring,omitempty"`        // clients get 503 until a backup is loaded
 	Prefixes  []Prefix    `json:"prefixes,omitempty"`         // those that the client's token may read
 	Largest   []Folder    `json:"largest_prefixes,omitempty"` // on the answering node's disk, while that is full
+
+	Stale bool `json:"-"` // a remembered status, too old to show that the nodes' tokens or rules differ
 }
 
 // The values of Status.Secret.
@@ -89,6 +96,11 @@ type Member struct {
 	Start       uint64       `json:"start"`              // how often the node has started on its current data directory
 	Epoch       uint64       `json:"epoch,omitempty"`    // epoch of the node's ring table
 	EtcdURL     string       `json:"etcd_url,omitempty"` // as in -initialCluster
+
+	CertificateExpires string          `json:"certificate_expires,omitempty"` // RFC 3339; empty without TLS
+	DiskError          string          `json:"disk_error,omitempty"`          // see health.Report
+	LookupFails        bool            `json:"lookup_fails,omitempty"`        // the answering node cannot resolve its name
+	Recent             health.Requests `json:"recent_requests,omitzero"`      // set only while they fail or are slow
 
 	Partitions int      `json:"partitions"`                      // partitions that the node holds
 	Incomplete int      `json:"incomplete_partitions,omitempty"` // those of them that it is still filling

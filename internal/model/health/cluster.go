@@ -37,6 +37,13 @@ type Report struct {
 	SyncTime   time.Duration // how long its disk has lately taken for a sync; unlike SlowSync, without the queue
 	Pause      time.Duration // for how long its process has just stood still; 0 unless that was long
 	RepairIdle time.Duration // for how long it has had incomplete or damaged copies, and mended nothing
+
+	// Releases before 0.7 leave these out.
+	Delay         time.Duration            // how long its work has lately waited for a processor, on average
+	NoDescriptors bool                     // it cannot open files
+	DiskError     string                   // the system's error by which its disk has failed
+	Requests      Requests                 // see RequestWindow.Add
+	Dropouts      map[ring.NodeID]Dropouts // by member; the times are by the receiver's clock
 }
 
 // condition returns the condition of a node that is up, and has sent this report.
@@ -53,6 +60,8 @@ func (r Report) condition() ring.Condition {
 
 // A Cluster holds the facts of a cluster, as one node sees it.
 type Cluster struct {
+	Self      ring.NodeID
+	Now       time.Time
 	Table     *ring.Table
 	Replicas  int                      // the setting
 	MaxVoters int                      // the setting

@@ -13,13 +13,16 @@ import (
 
 // A Fault names a node that runs but is half broken, and says what to do.
 type Fault struct {
-	Cause Cause    `json:"cause"`
-	Node  string   `json:"node"`
-	Peers []string `json:"peers,omitempty"` // the other ends, if the cause lies in links
-	Text  string   `json:"text"`            // without a full stop
-	Step  string   `json:"next_step"`
+	Cause Cause     `json:"cause"`
+	Node  string    `json:"node"`
+	Peers []string  `json:"peers,omitempty"` // the other ends, if the cause lies in links
+	Text  string    `json:"text"`            // without a full stop
+	Step  string    `json:"next_step"`
+	Since time.Time `json:"since,omitzero"`
+	Past  bool      `json:"past,omitempty"` // it comes and goes, and is not there now
 
-	id ring.NodeID // of Node
+	id       ring.NodeID // of Node
+	harmless bool        // clients may still depend on the node
 }
 
 // Matches reports whether both faults have the same cause at the same node.
@@ -27,20 +30,24 @@ func (f Fault) Matches(other Fault) bool { return f.Cause == other.Cause && f.No
 
 // Cuts reports whether the fault lies in a link of the named node. That node is then known to run.
 func (f Fault) Cuts(node string) bool {
-	return len(f.Peers) > 0 && (f.Node == node || slices.Contains(f.Peers, node))
+	return len(f.Peers) > 0 && f.Cause != Unsteady && (f.Node == node || slices.Contains(f.Peers, node))
 }
 
 // Diagnose blames the lasting symptoms on as few nodes as possible. A cause hides the later ones that it explains.
 func (c Cluster) Diagnose(h History) (faults []Fault) {
 	running, involved, explained := c.running(), map[ring.NodeID]bool{}, map[[2]ring.NodeID]bool{}
-	for _, cause := range []Cause{Pauses, ForeignCA, ExpiredCertificate, BadCertificate, LargePacketsLost, Cut, SlowDisk, UnhealthyVoter, RepairStalled} {
+	unsteady := c.unsteady(h)
+	for _, f := range unsteady {
+		involved[f.id] = true
+	}
+	for _, kind := range Kinds() {
+		cause := kind.Cause
 		var left []Symptom
-		for s, r := range h {
-			switch {
-			case s.Cause != cause || !r.lasts:
+		for s, r := range h.symptoms {
+			switch _, isMember := c.member(s.Node); {
+			case s.Cause != cause || !r.lasts || !isMember:
 			case s.Peer != 0 && (!running[s.Node] || !running[s.Peer] || explained[s.ends()]):
 			case s.Peer == 0 && c.Reports[s.Node].State.UnfitCause() != "":
-			case cause == SlowDisk && h[Symptom{Cause: Pauses, Node: s.Node}].lasts: // its syncs only seem to be slow
 			case (cause == UnhealthyVoter || cause == RepairStalled) && involved[s.Node]:
 			default:
 				left = append(left, s)
@@ -55,18 +62,24 @@ func (c Cluster) Diagnose(h History) (faults []Fault) {
 				if s.Peer != culprit && (s.Node != culprit || onlyOwn) {
 					return false
 				}
-				own, involved[s.Node], involved[s.Peer], explained[s.ends()] = append(own, s), true, true, true
+				own = append(own, s)
 				return true
 			})
+			f := c.describe(culprit, own, h)
+			if faults = append(faults, f); f.harmless {
+				continue
+			}
+			for _, s := range own {
+				involved[s.Node], involved[s.Peer], explained[s.ends()] = true, true, true
+			}
 			for _, m := range c.Members {
-				if cause == Pauses || cause.isOfCertificate() { // all its links fail, although the network works
+				if cause.isOfCertificate() { // all its links fail, although the network works
 					explained[Symptom{Node: culprit, Peer: m.ID}.ends()] = true
 				}
 			}
-			faults = append(faults, c.describe(culprit, own, h[own[0]].measured))
 		}
 	}
-	return faults
+	return append(faults, unsteady...)
 }
 
 func (s Symptom) ends() [2]ring.NodeID {
@@ -87,9 +100,9 @@ func (c Cluster) culprit(symptoms []Symptom, h History) ring.NodeID {
 		suspicion[first]++
 	}
 	delete(links, 0)
-	for s := range h {
+	for _, s := range h.troubledLinks() {
 		for node, other := range map[ring.NodeID]ring.NodeID{s.Node: s.Peer, s.Peer: s.Node} {
-			if links[node] != nil && other != 0 {
+			if links[node] != nil {
 				links[node][other] = true
 			}
 		}
@@ -100,51 +113,68 @@ func (c Cluster) culprit(symptoms []Symptom, h History) ring.NodeID {
 }
 
 // describe puts the symptoms of one cause at one node into words.
-func (c Cluster) describe(node ring.NodeID, symptoms []Symptom, measured time.Duration) Fault {
+func (c Cluster) describe(node ring.NodeID, symptoms []Symptom, h History) Fault {
+	f := Fault{Cause: symptoms[0].Cause, Node: c.Name(node), Since: c.Now, Past: true, id: node, harmless: true}
 	var to, from []ring.NodeID
+	var measured time.Duration
+	comesAndGoes := false
 	for _, s := range symptoms {
 		if s.Node != node {
 			from = append(from, s.Node)
 		} else if s.Peer != 0 {
 			to = append(to, s.Peer)
 		}
+		r := h.symptoms[s]
+		if r.since.Before(f.Since) {
+			f.Since = r.since
+		}
+		measured, comesAndGoes = r.measured, comesAndGoes || r.comesAndGoes()
+		f.Past, f.harmless = f.Past && !r.isPresent(), f.harmless && c.isHarmless(s, h)
 	}
-	f := Fault{Cause: symptoms[0].Cause, Node: c.Name(node), id: node}
 	f.Peers = slices.Sorted(slices.Values(c.Names(slices.Concat(to, ring.Without(from, to)))))
+	f.say(f.Cause.kind().text, f.Cause.kind().Step, measured)
+	switch {
+	case f.Cause == Cut:
+		f.Text = c.describeCut(node, to, from)
+	case f.Cause == LookupFailed && len(from) == 0:
+		f.say("NODE cannot look up PEERS", "", 0)
+	case f.Cause == LookupFailed && len(to) == 0:
+		f.say("PEERS cannot look up NODE", "", 0)
+	case f.Cause == LookupFailed:
+		f.say("lookups of names fail between ENDS", "", 0)
+	case f.Cause != ForeignCA && f.Cause.isOfCertificate() && len(from) == 0:
+		f.say("NODE refuses the certificates of PEERS", "Check the clock of NODE. Its log says what it finds wrong.", 0)
+	case comesAndGoes:
+		f.Text += ", on and off"
+	}
+	return f
+}
+
+// isHarmless reports whether clients may depend on a node despite a symptom.
+func (c Cluster) isHarmless(s Symptom, h History) bool {
+	switch {
+	case s.Cause == LookupFailed: // the last address may still work
+		return !slices.Contains(c.Reports[s.Node].Unreachable, s.Peer)
+	case s.Cause == CPUShortage && c.isBusyEverywhere(h) && !h.symptoms[Symptom{Cause: hiddenTimeouts, Node: s.Node}].lasts:
+		return true // no node is a better choice, and none misses a deadline
+	}
+	return !h.symptoms[s].isPresent()
+}
+
+func (c Cluster) isBusyEverywhere(h History) bool {
+	return !slices.ContainsFunc(c.Members, func(m ring.Member) bool {
+		return h.symptoms[Symptom{Cause: CPUShortage, Node: m.ID}].score < fullScore/2
+	})
+}
+
+// say fills in the words of a Kind. An empty one changes nothing.
+func (f *Fault) say(text, step string, measured time.Duration) {
 	ends := f.Node + " and each of " + And(f.Peers)
 	if len(f.Peers) == 1 {
 		ends = And([]string{f.Node, f.Peers[0]})
 	}
-	say := func(text, step string) {
-		words := strings.NewReplacer("NODE", f.Node, "PEERS", And(f.Peers), "ENDS", ends, "TIME", fmt.Sprintf("%.1f s", measured.Seconds()))
-		f.Text, f.Step = words.Replace(text), words.Replace(step)
-	}
-	if f.Cause != ForeignCA && f.Cause.isOfCertificate() && len(from) == 0 {
-		say("NODE refuses the certificates of PEERS", "Check the clock of NODE. Its log says what it finds wrong.")
-		return f
-	}
-	switch f.Cause {
-	case ForeignCA:
-		say("NODE has a certificate of another CA", "Give NODE a certificate of the cluster's CA, and that ca.crt. If its machine was set up anew, replace it like a lost node.")
-	case ExpiredCertificate:
-		say("NODE has a certificate that has expired, or is not valid yet", "Renew the certificate of NODE, and check the clocks.")
-	case BadCertificate:
-		say("NODE has a certificate that other nodes refuse", "Give NODE a node's certificate that lists its -host. The logs of the others say what is wrong.")
-	case LargePacketsLost:
-		say("large packets between ENDS are lost", "Check the MTU of the path between ENDS, and let ICMP through its firewalls.")
-	case Cut:
-		say("", "Check the routes and firewalls between ENDS, for the peer port.")
-		f.Text = c.describeCut(node, to, from)
-	case SlowDisk:
-		say("NODE's disk takes TIME for a sync", "Run 'iostat -x 5' on NODE. Stop whatever else keeps the disk busy, or replace the disk.")
-	case Pauses:
-		say("NODE keeps standing still, for TIME at a time", "Check NODE for swapping, a CPU limit, or a host that pauses its virtual machine.")
-	case UnhealthyVoter:
-		say("NODE's etcd is not healthy", "Run 'estorajed health' on NODE, and check the firewalls for etcd's two ports.")
-	case RepairStalled:
-		say("NODE's repair has made no progress for TIME", "Read the log of NODE, and check its -repair-rate. Stop no other node meanwhile.")
-	}
-	return f
+	words := strings.NewReplacer("NODE", f.Node, "PEERS", And(f.Peers), "ENDS", ends, "TIME", fmt.Sprintf("%.1f s", measured.Seconds()))
+	f.Text, f.Step = cmp.Or(words.Replace(text), f.Text), cmp.Or(words.Replace(step), f.Step)
 }
 
 // describeCut says in which directions a node's links are cut, and what its clients get.
@@ -186,24 +216,32 @@ func (c Cluster) isBlamed(node ring.NodeID, matches func(Fault) bool) bool {
 	return slices.ContainsFunc(c.Faults, func(f Fault) bool { return f.id == node && matches(f) })
 }
 
-func (f Fault) isInLinks() bool { return len(f.Peers) > 0 }
+func (f Fault) isInLinks() bool { return len(f.Peers) > 0 && !f.harmless }
 
-// slowsNode reports whether the fault makes all of its node's answers late.
-func (f Fault) slowsNode() bool { return f.Cause == SlowDisk || f.Cause == Pauses }
+// impairsNode reports whether any answer of the fault's node may be late or missing.
+func (f Fault) impairsNode() bool {
+	return len(f.Peers) == 0 && !f.harmless && (f.Cause.Starves() || f.Cause == SlowDisk || f.Cause == Unsteady)
+}
+
+// counts reports whether the fault's node counts as one that has failed.
+func (f Fault) counts() bool { return f.isInLinks() || f.impairsNode() }
 
 // Survives returns how many more nodes may fail, whichever they are. A half-broken node counts as one that has failed,
 // because clients would depend on it next. etcd must keep its quorum too, unless it has few voters on purpose.
 func (v Verdict) Survives(voters []Voter) int {
 	spare, sound := v.Spare, maps.Clone(v.conditions)
-	maps.DeleteFunc(sound, func(node ring.NodeID, _ ring.Condition) bool {
-		return v.isBlamed(node, Fault.isInLinks) || v.isBlamed(node, Fault.slowsNode)
-	})
+	maps.DeleteFunc(sound, func(node ring.NodeID, _ ring.Condition) bool { return v.isBlamed(node, Fault.counts) })
 	if len(sound) < len(v.conditions) {
 		spare = v.Table.Assess(sound, v.wanted).Spare
 	}
-	healthy := len(slices.DeleteFunc(slices.Clone(voters), func(v Voter) bool { return !v.Healthy }))
+	healthy := len(slices.DeleteFunc(slices.Clone(voters), func(voter Voter) bool { return !v.canRelyOn(voter) }))
 	if etcd := healthy - (len(voters)/2 + 1); healthy < len(voters) || etcd < (min(len(v.Members), v.MaxVoters)-1)/2 {
 		spare = min(spare, etcd)
 	}
 	return max(spare, 0)
+}
+
+// canRelyOn reports whether etcd can rely on a voter.
+func (c Cluster) canRelyOn(v Voter) bool {
+	return v.Healthy && !slices.ContainsFunc(c.Faults, func(f Fault) bool { return f.Cause == Unsteady && f.Node == v.Name && len(f.Peers) == 0 })
 }

@@ -20,7 +20,7 @@ type network struct {
 
 func (n network) works(from, to ring.NodeID) bool {
 	cause := n.links[[2]ring.NodeID{from, to}]
-	return from != n.dead && to != n.dead && (cause == "" || cause == LargePacketsLost)
+	return from != n.dead && to != n.dead && (cause == "" || cause == LargePacketsLost || cause == SlowLink)
 }
 
 // at returns the cluster as a node sees it.
@@ -36,7 +36,7 @@ func (n network) at(asked ring.NodeID) (c Cluster, voters []Voter) {
 				r.Unreachable = append(r.Unreachable, peer.ID)
 			}
 			if peer.ID != m.ID && peer.ID != n.dead && (cause != Cut || n.works(peer.ID, m.ID)) {
-				r.Paths = append(r.Paths, Path{peer.ID, 300 * time.Millisecond, cause})
+				r.Paths = append(r.Paths, Path{peer.ID, 300 * time.Millisecond, cause, n.reports[peer.ID].Starved()})
 			}
 		}
 		if n.works(asked, m.ID) {
@@ -52,6 +52,7 @@ func (n network) at(asked ring.NodeID) (c Cluster, voters []Voter) {
 // after checks the network so often, and returns the cluster with its faults.
 func (n network) after(checks int, asked ring.NodeID, h History) (Cluster, []Voter) {
 	c, voters := n.at(asked)
+	c.Self = asked
 	for range checks {
 		h.Check(c, voters)
 	}
@@ -80,6 +81,12 @@ func TestFaultsAreNamed(t *testing.T) {
 	third := func(r Report) network { return network{reports: map[ring.NodeID]Report{3: r}} }
 	slow, stalled := Report{SyncTime: 1200 * time.Millisecond}, Report{RepairIdle: 20 * time.Second, Incomplete: ring.AllPartitions(1)}
 	with := func(n network, change func(*network)) network { change(&n); return n }
+	starved := func(r Report) network {
+		n := broken(LargePacketsLost, "13 31")
+		n.links[[2]ring.NodeID{2, 3}], n.reports, n.voters = Cut, third(r).reports, "++-"
+		return n
+	}
+	const short = "n3 is short of processor time"
 	for _, tc := range []struct {
 		name     string
 		network  network
@@ -99,12 +106,20 @@ func TestFaultsAreNamed(t *testing.T) {
 		{"another CA", broken(ForeignCA, "13 23 31 32"), []ring.NodeID{1, 2, 3}, "n3 has a certificate of another CA", []ring.NodeID{3}, 0},
 		{"an old certificate", broken(ExpiredCertificate, "13 23"), []ring.NodeID{1, 2}, "n3 has a certificate that has expired, or is not valid yet", []ring.NodeID{3}, 0},
 		{"a wrong clock", broken(ExpiredCertificate, "31 32"), []ring.NodeID{1, 2, 3}, "n3 refuses the certificates of n1 and n2", []ring.NodeID{3}, 0},
-		{"pauses explain syncs", third(Report{Pause: time.Second, SyncTime: time.Second}), []ring.NodeID{1}, "n3 keeps standing still, for 1.0 s at a time", []ring.NodeID{3}, 0},
+		{"pauses explain syncs", third(Report{Pause: time.Second, SyncTime: time.Second}), []ring.NodeID{1}, "n3 keeps standing still", []ring.NodeID{3}, 0},
 		{"slow disk", third(slow), []ring.NodeID{1, 2, 3}, "n3's disk takes 1.2 s for a sync", []ring.NodeID{3}, 0},
 		{"a slow disk explains its etcd", with(third(slow), func(n *network) { n.voters = "++-" }), []ring.NodeID{1}, "n3's disk takes 1.2 s for a sync", []ring.NodeID{3}, 0},
 		{"a slow disk without keys", network{size: 4, reports: map[ring.NodeID]Report{4: slow}}, []ring.NodeID{1}, "n4's disk takes 1.2 s for a sync", []ring.NodeID{1, 2, 3, 4}, 1},
 		{"a hung disk has its own state", third(Report{State: DiskHung, SyncTime: time.Minute}), []ring.NodeID{1}, "", []ring.NodeID{3}, 0},
-		{"pauses explain links", with(broken(Cut, "23"), func(n *network) { n.reports = third(Report{Pause: time.Second}).reports }), []ring.NodeID{1}, "n3 keeps standing still, for 1.0 s at a time", []ring.NodeID{3}, 0},
+		{"pauses explain links", with(broken(Cut, "23"), func(n *network) { n.reports = third(Report{Pause: time.Second}).reports }), []ring.NodeID{1}, "n3 keeps standing still", []ring.NodeID{3}, 0},
+		{"starvation explains all timeouts", starved(Report{Delay: 45 * time.Millisecond, SyncTime: time.Second}), []ring.NodeID{1}, short, []ring.NodeID{3}, 0},
+		{"only its own heartbeats get through", with(broken(Cut, "13 23"), func(n *network) { n.reports = third(Report{Delay: time.Second}).reports }), []ring.NodeID{1, 2, 3}, short, []ring.NodeID{3}, 0},
+		{"a lack of descriptors explains timeouts too", starved(Report{NoDescriptors: true}), []ring.NodeID{1}, "n3 has run out of file descriptors", []ring.NodeID{3}, 0},
+		{"but not a certificate", with(broken(ExpiredCertificate, "13 23"), func(n *network) { n.reports = map[ring.NodeID]Report{1: {NoDescriptors: true}} }), []ring.NodeID{1}, "n1 has run out of file descriptors. n3 has a certificate that has expired, or is not valid yet", nil, 0},
+		{"a starved judge blames no voter", with(third(Report{Delay: 45 * time.Millisecond}), func(n *network) { n.voters = "-++" }), []ring.NodeID{3}, short, nil, 0},
+		{"late probes name no MTU", broken(SlowLink, "13 23"), []ring.NodeID{1, 2, 3}, "messages between n3 and each of n1 and n2 are late or lost", []ring.NodeID{3}, 0},
+		{"a failed lookup explains a cut", broken(LookupFailed, "31 32"), []ring.NodeID{1, 2, 3}, "n3 cannot look up n1 and n2", []ring.NodeID{3}, 0},
+		{"a name is gone", broken(LookupFailed, "13 23"), []ring.NodeID{1, 2, 3}, "n1 and n2 cannot look up n3", []ring.NodeID{3}, 0},
 		{"one voter", network{voters: "++-"}, []ring.NodeID{1}, "n3's etcd is not healthy", []ring.NodeID{3}, 0},
 		{"most voters", network{voters: "--+"}, []ring.NodeID{3}, "", nil, 0},
 		{"repair stands still", third(stalled), []ring.NodeID{1}, "n3's repair has made no progress for 20.0 s", []ring.NodeID{3}, 0},
@@ -112,11 +127,11 @@ func TestFaultsAreNamed(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for _, asked := range tc.asked {
-				if c, _ := tc.network.after(lastingChecks, asked, History{}); textOf(c.Faults) != tc.want {
+				if c, _ := tc.network.after(lastingChecks, asked, NewHistory()); textOf(c.Faults) != tc.want {
 					t.Errorf("n%d says %q, want %q", asked, textOf(c.Faults), tc.want)
 				}
 			}
-			c, voters := tc.network.after(lastingChecks, tc.asked[0], History{})
+			c, voters := tc.network.after(lastingChecks, tc.asked[0], NewHistory())
 			var mayStop []ring.NodeID
 			for _, m := range c.Members {
 				if _, err := c.PlanStop(m.ID, voters); err == nil {
@@ -131,16 +146,17 @@ func TestFaultsAreNamed(t *testing.T) {
 }
 
 func TestOnlyLastingSymptomsAreNamed(t *testing.T) {
-	slow := network{reports: map[ring.NodeID]Report{3: {SyncTime: time.Second}}}
-	h := History{}
+	slow := network{reports: map[ring.NodeID]Report{3: {RepairIdle: time.Minute}}}
+	h := NewHistory()
 	for i, step := range []struct {
 		network network
 		checks  int
 		named   bool
 	}{
 		{slow, lastingChecks - 1, false},
-		{network{}, 2, false},
-		{slow, 3, true},
+		{network{}, 1, false},
+		{slow, lastingChecks - 1, false},
+		{slow, 1, true},
 		{network{}, lastingChecks - 1, true},
 		{network{}, 1, false},
 		{slow, lastingChecks - 1, false},
@@ -154,8 +170,69 @@ func TestOnlyLastingSymptomsAreNamed(t *testing.T) {
 	}
 }
 
+func TestSymptomThatComesAndGoesStaysNamed(t *testing.T) {
+	slow, h, now := network{reports: map[ring.NodeID]Report{3: {SyncTime: time.Second}}}, NewHistory(), time.Now()
+	for i, step := range []struct {
+		network  network
+		length   time.Duration
+		want     string
+		survives int
+	}{
+		{slow, 2 * time.Second, "", 1},
+		{network{}, time.Minute, "", 1},
+		{slow, 5 * time.Second, "n3's disk takes 1.0 s for a sync", 0},
+		{network{}, 10 * time.Second, "", 1},
+		{slow, 4 * time.Second, "n3's disk takes 1.0 s for a sync", 0},
+		{network{}, 10 * time.Second, "", 1},
+		{slow, 4 * time.Second, "n3's disk takes 1.0 s for a sync, on and off", 0},
+		{network{}, time.Minute, "n3's disk takes 1.0 s for a sync, on and off", 1},
+		{slow, time.Second, "n3's disk takes 1.0 s for a sync, on and off", 1},
+		{network{}, Memory - time.Minute - 2*time.Second, "n3's disk takes 1.0 s for a sync, on and off", 1},
+		{network{}, time.Second, "", 1},
+	} {
+		c, voters := step.network.at(1)
+		for range step.length / CheckInterval {
+			now = now.Add(CheckInterval)
+			c.Now = now
+			h.Check(c, voters)
+		}
+		c.Faults = c.Diagnose(h)
+		if survives := c.Verdict(Verdict{}).Survives(voters); textOf(c.Faults) != step.want || survives != step.survives {
+			t.Fatalf("step %d: %q, survives %d", i, textOf(c.Faults), survives)
+		}
+	}
+}
+
+func TestGatesStayOpenOnlyForHarmlessFaults(t *testing.T) {
+	busy := Report{Delay: LongDelay}
+	c, voters := network{reports: map[ring.NodeID]Report{1: busy, 2: busy, 3: busy}}.after(lastingChecks, 1, NewHistory())
+	if _, err := c.PlanStop(1, voters); len(c.Faults) != 3 || err != nil {
+		t.Errorf("all are short of processor time: %q, %v", textOf(c.Faults), err)
+	}
+	for name, reports := range map[string]map[ring.NodeID]Report{
+		"only the others are short of it": {2: busy, 3: busy},
+		"that hides a slow disk":          {1: busy, 2: busy, 3: {Delay: LongDelay, SyncTime: time.Second}},
+		"or goes with pauses":             {1: busy, 2: busy, 3: {Delay: LongDelay, Pause: time.Second}},
+	} {
+		c, voters := network{reports: reports}.after(lastingChecks, 1, NewHistory())
+		if _, err := c.PlanStop(1, voters); err == nil {
+			t.Errorf("%s, but n1 may stop: %q", name, textOf(c.Faults))
+		}
+	}
+	c, voters = network{}.at(1)
+	c.Reports[3].Paths[0].Obstacle = LookupFailed
+	h := NewHistory()
+	for range lastingChecks {
+		h.Check(c, voters)
+	}
+	c.Faults = c.Diagnose(h)
+	if _, err := c.PlanStop(2, voters); textOf(c.Faults) != "n3 cannot look up n1" || err != nil {
+		t.Errorf("the last address works: %q, %v", textOf(c.Faults), err)
+	}
+}
+
 func TestLinkThatIsNoticedFirstBlamesNoHealthyNode(t *testing.T) {
-	h := History{}
+	h := NewHistory()
 	broken(LargePacketsLost, "13").after(lastingChecks-1, 1, h)
 	if c, _ := broken(LargePacketsLost, "13 23").after(1, 1, h); len(c.Faults) != 1 || c.Faults[0].Node != "n3" {
 		t.Errorf("%+v; want a fault of n3", c.Faults)
@@ -165,7 +242,7 @@ func TestLinkThatIsNoticedFirstBlamesNoHealthyNode(t *testing.T) {
 func TestCopiesBehindABrokenLinkAreNotBeingMade(t *testing.T) {
 	n := broken(Cut, "31 32")
 	n.reports = map[ring.NodeID]Report{3: {Incomplete: ring.AllPartitions(1)}}
-	h := History{}
+	h := NewHistory()
 	before, _ := n.after(1, 1, h)
 	c, _ := n.after(lastingChecks, 1, h)
 	v := c.Verdict(before.Verdict(Verdict{}))
@@ -194,7 +271,7 @@ func TestCertificatesThatExpireTogetherAreAllNamed(t *testing.T) {
 			r.Paths[i].Obstacle = ExpiredCertificate // the sessions outlast them
 		}
 	}
-	h := History{}
+	h := NewHistory()
 	for range lastingChecks {
 		h.Check(c, nil)
 	}

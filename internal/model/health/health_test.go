@@ -94,7 +94,7 @@ func TestVerdictNamesEffectCauseAndOutlook(t *testing.T) {
 
 func TestNodeThatTakesNoWritesSaysSo(t *testing.T) {
 	v := testCluster(3, 1, 2, 3).with("f++").Verdict(Verdict{}).WithoutWrites("its disk is full")
-	const want = "Trouble: this node takes no writes, because its disk is full: send them to other nodes; 1 of 1 partitions are missing a copy (disk is full or has failed: n1)"
+	const want = "Trouble: this node takes no writes, because its disk is full: send them to other nodes; 1 of 1 partitions are missing a copy (disk is full: n1)"
 	if v.String() != want || v.Count[ring.ReadOnly] != 1 || v.Count[ring.Degraded] != 0 {
 		t.Errorf("%s, %v; want %s, and one read-only partition", v, v.Count, want)
 	}
@@ -117,7 +117,7 @@ func TestPlanStop(t *testing.T) {
 		{"the asked node is cut off", three, "+--", "---", 2, notYet, "too few complete copies"},
 		{"another node is catching up", three, "++i", "+++", 1, notYet, "still copying: n3"},
 		{"the node itself is catching up", three, "++i", "+++", 3, yes, "n3 may be stopped now"},
-		{"another disk is full", three, "+f+", "+++", 1, notYet, "disk is full or has failed: n2"},
+		{"another disk is full", three, "+f+", "+++", 1, notYet, "disk is full: n2"},
 		{"another node is about to stop", three, "+d+", "+++", 1, notYet, "unreachable: n2"},
 		{"another node has just missed writes", three, "o++", "+++", 3, notYet, "still copying: n2"},
 		{"an older node is catching up", three, "+l+", "+++", 1, notYet, "still copying: n2"},

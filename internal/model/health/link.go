@@ -34,6 +34,7 @@ type Path struct {
 	Node     ring.NodeID
 	RTT      time.Duration // smoothed; 0 unless heartbeats pass
 	Obstacle Cause         // "" if the link works
+	Starved  Cause         // why the peer is late, by the word of its own heartbeats; "" if it knows no reason
 }
 
 // A LinkState describes the link from one node to another, for people.

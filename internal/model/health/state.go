@@ -4,7 +4,8 @@
 // reports, a Cluster derives the Verdict, the outlook, the answer to 'plan stop', and the forecast of a change. Probes,
 // gauges, the status and the page all show these results, so they cannot disagree.
 //
-// The reports also show symptoms, which a History keeps. Diagnose turns those that last into Faults, each of which names a half-broken node.
+// The reports also show symptoms and dropouts, which a History keeps. Diagnose turns those that last or recur into
+// Faults, each of which names a half-broken node. No fault changes a quorum. Package overview turns all into findings.
 package health
 
 import (

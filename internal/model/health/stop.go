@@ -48,6 +48,11 @@ const minCopiesToSpareOne = 3 // a majority of one or two needs all
 // quorum of complete copies on sound nodes, those reach each other, and etcd keeps its quorum. An error is a no.
 func (c Cluster) PlanStop(node ring.NodeID, voters []Voter) (string, error) {
 	c.Forgotten = nil // their copies are gone, whether or not the node stops
+	name := c.Name(node)
+	if slices.ContainsFunc(c.Faults, func(f Fault) bool { return f.Cause == Unsteady && f.id == node && len(f.Peers) == 0 }) {
+		// Its stop may be the cure. Two unsteady nodes must not keep each other running.
+		c.Faults = slices.DeleteFunc(slices.Clone(c.Faults), func(f Fault) bool { return f.Cause == Unsteady })
+	}
 	before, after := c.Verdict(Verdict{}), c.conditions()
 	delete(after, node)
 	countAtRisk := func() (n int) {
@@ -59,10 +64,13 @@ func (c Cluster) PlanStop(node ring.NodeID, voters []Voter) (string, error) {
 		return n
 	}
 	atRisk := countAtRisk()
-	name, healthyVoters, votes := c.Name(node), 0, false
+	healthyVoters, steadyVoters, votes := 0, 0, false
 	for _, v := range voters {
 		if votes = votes || v.Name == name && !v.Former; v.Healthy && v.Name != name {
 			healthyVoters++
+		}
+		if c.canRelyOn(v) && v.Name != name {
+			steadyVoters++
 		}
 	}
 	notYet := func(format string, args ...any) (string, error) {
@@ -90,10 +98,13 @@ func (c Cluster) PlanStop(node ring.NodeID, voters []Voter) (string, error) {
 		}
 	}
 	for _, f := range c.Faults {
-		if f.slowsNode() {
+		if f.impairsNode() {
 			delete(after, f.id)
 		}
-		if f.slowsNode() && countAtRisk() > 0 || f.isInLinks() && f.id != node && !slices.Equal(f.Peers, []string{name}) && c.isUp(f.id) {
+		switch {
+		case f.impairsNode() && countAtRisk() > 0,
+			f.Cause == Unsteady && votes && steadyVoters <= len(voters)/2,
+			f.isInLinks() && f.id != node && !slices.Equal(f.Peers, []string{name}) && c.isUp(f.id):
 			return notYet("%s", f.Text)
 		}
 	}

@@ -7,35 +7,11 @@ import (
 	"github.com/estorajed/estorajed/internal/model/ring"
 )
 
-// A Cause is a way in which a node that runs can be half broken. Its text is sent to peers, and shown in JSON and in
-// metrics.
-type Cause string
-
-// The causes that lie in the link from one node to another.
-const (
-	ForeignCA          Cause = "foreign_ca"
-	ExpiredCertificate Cause = "expired_certificate"
-	BadCertificate     Cause = "bad_certificate" // refused for any other reason
-	LargePacketsLost   Cause = "large_packets_lost"
-	Cut                Cause = "cut"
-)
-
-func (c Cause) isOfCertificate() bool {
-	return c == ForeignCA || c == ExpiredCertificate || c == BadCertificate
-}
-
-// The causes that lie in one node.
-const (
-	SlowDisk       Cause = "slow_disk"
-	Pauses         Cause = "pauses" // the whole process stands still, again and again
-	UnhealthyVoter Cause = "unhealthy_voter"
-	RepairStalled  Cause = "repair_stalled"
-)
-
 // The thresholds of the symptoms.
 const (
 	slowSync      = 300 * time.Millisecond
 	LongPause     = 400 * time.Millisecond
+	LongDelay     = 25 * time.Millisecond
 	stalledRepair = 15 * time.Second
 )
 
@@ -56,6 +32,9 @@ func (c Cluster) symptoms(voters []Voter) map[Symptom]time.Duration {
 			}
 		}
 		for _, p := range r.Paths {
+			if p.Starved.Starves() && !c.isUp(p.Node) { // otherwise its report says more
+				seen[Symptom{Cause: p.Starved, Node: p.Node}] = 0
+			}
 			if p.Obstacle != "" && running[p.Node] {
 				seen[Symptom{p.Obstacle, node, p.Node}] = 0
 			}
@@ -66,8 +45,11 @@ func (c Cluster) symptoms(voters []Voter) map[Symptom]time.Duration {
 		if r.SyncTime >= slowSync {
 			seen[Symptom{Cause: SlowDisk, Node: node}] = r.SyncTime
 		}
-		if r.Pause >= LongPause {
-			seen[Symptom{Cause: Pauses, Node: node}] = r.Pause
+		if cause := r.Starved(); cause != "" {
+			seen[Symptom{Cause: cause, Node: node}] = 0
+		}
+		if r.Pause >= LongPause { // unlike a shortage of processor time, it always counts
+			seen[Symptom{Cause: Pauses, Node: node}] = 0
 		}
 		if r.RepairIdle >= stalledRepair && allReached { // otherwise repair may lack a source
 			seen[Symptom{Cause: RepairStalled, Node: node}] = r.RepairIdle
@@ -78,6 +60,19 @@ func (c Cluster) symptoms(voters []Voter) map[Symptom]time.Duration {
 		}
 	}
 	return seen
+}
+
+// Starved returns why the node is late in all that it does, or "".
+func (r Report) Starved() Cause {
+	switch {
+	case r.NoDescriptors:
+		return NoDescriptors
+	case r.Delay >= LongDelay:
+		return CPUShortage
+	case r.Pause >= LongPause:
+		return Pauses
+	}
+	return ""
 }
 
 // running returns the members of which some node has a sign of life.
@@ -93,43 +88,4 @@ func (c Cluster) running() map[ring.NodeID]bool {
 		running[m.ID] = heard[m.ID]
 	}
 	return running
-}
-
-// A symptom is looked for once in each CheckInterval. It counts once it was seen lastingChecks more often than not, and
-// until it was missed as often. So a restart or a hiccup names nobody, and a fault that comes and goes stays named.
-const (
-	CheckInterval = 500 * time.Millisecond
-	lastingChecks = 10
-	silentChecks  = 6 // for so long, a node that has fallen silent keeps its symptoms
-)
-
-// A History tells the symptoms that last from those that pass.
-type History map[Symptom]record
-
-type record struct {
-	score, silent int
-	lasts         bool
-	measured      time.Duration
-}
-
-// Check adds what the cluster shows now.
-func (h History) Check(c Cluster, voters []Voter) {
-	seen := c.symptoms(voters)
-	for s, measured := range seen {
-		score := min(h[s].score+1, lastingChecks)
-		h[s] = record{score: score, lasts: h[s].lasts || score == lastingChecks, measured: measured}
-	}
-	for s, r := range h {
-		if _, isSeen := seen[s]; isSeen {
-			continue
-		}
-		if c.isUp(s.Node) {
-			r.score--
-		} else {
-			r.silent++
-		}
-		if h[s] = r; r.score == 0 || r.silent > silentChecks {
-			delete(h, s)
-		}
-	}
 }

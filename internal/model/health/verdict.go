@@ -157,8 +157,10 @@ func (v Verdict) cause(node ring.NodeID, part int, health ring.Health) string {
 		return v.Reports[node].State.UnfitCause()
 	case !c.Up:
 		return "unreachable"
+	case v.Reports[node].State == ReadOnly:
+		return "disk has failed"
 	case c.ReadOnly:
-		return "disk is full or has failed"
+		return "disk is full"
 	case c.StuckAt != 0:
 		return "cannot save the ring"
 	case c.Damaged.Has(part):

@@ -22,9 +22,9 @@ func TestFullDiskNamesTheLargestPrefixesThatTheTokenMayRead(t *testing.T) {
 		apitypes.Folder{Path: "team/a/", Bytes: 3}, apitypes.Folder{Path: "team/b/", Bytes: 4})
 	s.fill(3, apitypes.Folder{Path: "cache/", Bytes: 9})
 	for _, tc := range []struct{ grant, want, hidden string }{
-		{"", `there: "cache/" 9 B, "team/" 7 B, keys in no folder 2 B. `, "team/a/"},
-		{"team/a/", `there: "team/a/" 3 B. `, `cache/ team/b/ tiny/ "team/"`},
-		{"other/", "full on n2 (no space for a value of 4 MiB), n3 (", "cache/ team/ largest"},
+		{"", `are "cache/" 9 B, "team/" 7 B, keys in no folder 2 B.`, "team/a/"},
+		{"team/a/", `are "team/a/" 3 B.`, `cache/ team/b/ tiny/ "team/"`},
+		{"other/", "n2 and n3 are out of disk space (no space for a value of 4 MiB)", "cache/ team/ largest"},
 	} {
 		page := ForPage(s.Within(func(prefix string) bool { return strings.HasPrefix(prefix, tc.grant) }))
 		if summary := strings.Join(page.Summary, "\n"); !strings.Contains(summary, tc.want) || page.Severity != apitypes.SeverityWarning {

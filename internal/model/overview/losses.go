@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -8,92 +9,106 @@ import (
 	"github.com/estorajed/estorajed/internal/model/health"
 )
 
-// WaysOut returns the commands for lost disks and for an etcd that cannot run, as the page has them among its advice.
-// adminPort is that of the node that was asked.
-func (o *Cluster) WaysOut(adminPort int) []apitypes.Advice {
-	a := &adviser{Cluster: o, sources: Sources{AdminPort: adminPort}}
-	if o.Waiting == "" { // otherwise its reason has the command
-		a.onLosses()
+// This file follows packaging/docs/operate/lost-disks.md. It gives up only nodes that are down: one whose etcd has failed
+// has its keys.
+
+func (j *judge) downNodes() {
+	down := j.members(func(m Member) bool {
+		return m.State == health.Down && !m.runs && (m.DownSeconds >= briefAbsence.Seconds() || !j.isUnsteady(m.Name))
+	})
+	if len(down) == 0 {
+		return
 	}
-	return slices.DeleteFunc(a.list, func(advice apitypes.Advice) bool { return advice.Command == "" })
+	text := j.areIn(namesOf(down), "down")
+	if len(j.members(func(m Member) bool { return m.State != health.Down })) == 1 && len(down) == len(j.Members)-1 {
+		text += ", or " + j.Node + " is cut off" // a node that hears nobody cannot tell
+	}
+	if unresolved := slices.DeleteFunc(slices.Clone(down), func(m Member) bool { return !m.LookupFails }); len(unresolved) > 0 {
+		text += fmt.Sprintf(" (%s cannot look up %s)", j.Node, health.And(namesOf(unresolved)))
+	}
+	j.find(namesOf(down), text, j.waysOut(down)...)
 }
 
-// onLosses follows packaging/docs/operate/lost-disks.md. It gives up only nodes that are down: one whose etcd has failed has its
-// keys.
-func (a *adviser) onLosses() {
-	hasMajority := a.etcdHasMajority()
-	var down []Member
-	var names []string
-	staying := 0
-	for _, m := range a.Members {
-		switch {
-		case m.State != health.Down && !m.Drained:
-			staying++
-		case m.State != health.Down || m.runs:
-		case !m.Leaving || a.Unavailable > 0 || !hasMajority: // a removal needs the node only if others cannot replace it
-			down, names = append(down, m), append(names, m.Name)
-		}
+func (j *judge) waysOut(down []Member) []apitypes.Advice {
+	hasMajority := j.etcdHasMajority()
+	// A removal needs the node only if others cannot replace it.
+	down = slices.DeleteFunc(slices.Clone(down), func(m Member) bool { return m.Leaving && j.Unavailable == 0 && hasMajority })
+	if len(down) == 0 {
+		return []apitypes.Advice{step("", onlyWait)}
 	}
-	if len(down) > 0 {
-		a.add("", "Start %s again, or repair the network. A node that returns catches up by itself.", strings.Join(names, ", "))
-	}
-	for _, m := range a.Members {
-		if hasMajority && a.etcdFailures[m.Name] == apitypes.EtcdBroken {
-			a.add("sudo "+command("rescue", "-rejoin", "-yes"), "The etcd of %s has failed: check that disk, and restart the node. "+
-				"If it fails again, stop the node, run this on %[1]s, and start it. No key is lost.", m.Name)
-		}
-	}
+	names := namesOf(down)
+	steps := []apitypes.Advice{step("", "Start %s again, or repair the network. A node that returns catches up by itself.", strings.Join(names, ", "))}
 	switch {
-	case !hasMajority && len(down) > 0:
-		a.add("sudo "+command(append([]string{"rescue"}, names...)...), "%s may be the one that is cut off, so ask the other nodes first. "+
-			"Only if the disks of %s are lost for good: stop all nodes, and run this on %s. It only says what would be lost.", a.Node, strings.Join(names, ", "), a.rescuer())
-	case !hasMajority && slices.ContainsFunc(a.Members, a.hasNoEtcd):
-		a.add("sudo "+command("rescue"), "etcd has failed on too many nodes: check their disks, and restart them. "+
-			"If it fails again, stop all nodes, and run this on %s. No key is lost.", a.rescuer())
-	case len(down) == 0:
-	case a.Unavailable > 0:
-		a.addChange(append([]string{"forget"}, names...), "If the disks are lost for good, the cluster can go on without them. This command only says what would be lost.")
-	default:
-		for _, m := range down {
-			if a.Secret != "" {
-				a.add(healthCommand(m), "If %s has lost its disk, start it with an empty data directory and -secret. It takes its old place, or this command says why not.", m.Name)
-			} else if a.Invites() {
-				a.add("sudo "+command("invite", m.Name), "If %s is lost for good, replace it: run this on a node, and the line that it prints on the new machine.", m.Name)
-			}
-			if staying >= a.Replicas {
-				a.addChange([]string{"remove", m.Name}, "If %s is gone for good, remove it. The other nodes then make its copies.", m.Name)
-			} else if !a.Invites() {
-				a.add(a.joinCommand(m.Name, hostOf(m)), "If %s has lost its disk, start it with an empty data directory, its other settings, and -add.", m.Name)
+	case !hasMajority:
+		return append(steps, step("sudo "+command(append([]string{"rescue"}, names...)...), "%s may be the one that is cut off, so ask the other nodes first. "+
+			"Only if the disks of %s are lost for good: stop all nodes, and run this on %s. It only says what would be lost.", j.Node, strings.Join(names, ", "), j.rescuer()))
+	case j.Unavailable > 0:
+		return append(steps, j.changeStep(append([]string{"forget"}, names...), "If the disks are lost for good, the cluster can go on without them. This command only says what would be lost."))
+	}
+	staying := j.members(func(m Member) bool { return m.State != health.Down && !m.Drained })
+	for _, m := range down {
+		if j.Secret != "" {
+			steps = append(steps, step(healthCommand(m), "If %s has lost its disk, start it with an empty data directory and -secret. It takes its old place, or this command says why not.", m.Name))
+		} else if j.Invites() {
+			steps = append(steps, step("sudo "+command("invite", m.Name), "If %s is lost for good, replace it: run this on a node, and the line that it prints on the new machine.", m.Name))
+		}
+		if len(staying) >= j.Replicas {
+			steps = append(steps, j.changeStep([]string{"remove", m.Name}, "If %s is gone for good, remove it. The other nodes then make its copies.", m.Name))
+		} else if !j.Invites() {
+			steps = append(steps, step(j.joinCommand(m.Name, hostOf(m)), "If %s has lost its disk, start it with an empty data directory, its other settings, and -add.", m.Name))
+		}
+	}
+	return steps
+}
+
+// failedEtcd finds the voters whose etcd stays down. If nodes are down too, downNodes has the rescue.
+func (j *judge) failedEtcd() {
+	failed := j.members(func(m Member) bool { return j.hasNoEtcd(m) && !j.hasFault(m.Name, health.NoDescriptors) })
+	if len(failed) == 0 {
+		return
+	}
+	text := "the etcd of " + health.And(namesOf(failed)) + " has failed"
+	switch {
+	case j.etcdHasMajority():
+		for _, m := range failed {
+			if j.etcdFailures[m.Name] == apitypes.EtcdBroken {
+				j.find([]string{m.Name}, "the etcd of "+m.Name+" has failed", step("sudo "+command("rescue", "-rejoin", "-yes"),
+					"Check the disk of %s, and restart the node. If its etcd fails again, stop the node, run this on %[1]s, and start it. No key is lost.", m.Name))
 			}
 		}
+	case len(j.members(func(m Member) bool { return m.State == health.Down && !m.runs })) > 0:
+		j.find(namesOf(failed), text)
+	default:
+		j.find(namesOf(failed), text, step("sudo "+command("rescue"), "etcd has failed on too many nodes: check their disks, and restart them. "+
+			"If it fails again, stop all nodes, and run this on %s. No key is lost.", j.rescuer()))
 	}
 }
 
 // etcdHasMajority reports whether most voters run. A node that started without a majority may know no voters.
-func (a *adviser) etcdHasMajority() bool {
+func (j *judge) etcdHasMajority() bool {
 	running := 0
-	for _, m := range a.Members {
-		if a.votes(m) {
+	for _, m := range j.Members {
+		if j.votes(m) {
 			running++
 		}
 	}
-	return running > len(a.Etcd.Voters)/2 || len(a.Etcd.Voters) == 0 && a.Unavailable == 0
+	return running > len(j.Etcd.Voters)/2 || len(j.Etcd.Voters) == 0 && j.Unavailable == 0
 }
 
 // votes reports whether m is a voter that runs.
-func (a *adviser) votes(m Member) bool {
-	return (m.State != health.Down || m.runs) && !a.hasNoEtcd(m) && slices.ContainsFunc(a.Etcd.Voters, func(v health.Voter) bool { return v.Name == m.Name && !v.Former })
+func (j *judge) votes(m Member) bool {
+	return (m.State != health.Down || m.runs) && !j.hasNoEtcd(m) && slices.ContainsFunc(j.Etcd.Voters, func(v health.Voter) bool { return v.Name == m.Name && !v.Former })
 }
 
 // hasNoEtcd reports whether m's etcd stays down. Missing files are no fault while etcd has a leader, which replaces them.
-func (a *adviser) hasNoEtcd(m Member) bool {
-	return a.etcdFailures[m.Name] == apitypes.EtcdBroken || a.etcdFailures[m.Name] == apitypes.EtcdGone && !a.hasLeader
+func (j *judge) hasNoEtcd(m Member) bool {
+	return j.etcdFailures[m.Name] == apitypes.EtcdBroken || j.etcdFailures[m.Name] == apitypes.EtcdGone && !j.hasLeader
 }
 
 // rescuer returns the name of a node that runs, and has the newest ring.
-func (a *adviser) rescuer() string {
+func (j *judge) rescuer() string {
 	best := Member{}
-	for _, m := range a.Members {
+	for _, m := range j.Members {
 		if m.State != health.Down && (best.Name == "" || m.Epoch > best.Epoch) {
 			best = m
 		}

@@ -1,6 +1,8 @@
-// Package overview merges what the nodes say of themselves, and puts the result into words.
+// Package overview merges what the nodes say of themselves, and judges the result. It does no I/O.
 //
-// Both `estorajed status` and /_overview use it, so the command and the page cannot disagree. It does no I/O.
+// One table (checks.go) turns the facts into a list of findings. The status, the page, /_ready, the log and the metric
+// are views of that list (views.go), so they cannot disagree. Each node keeps a Memory, which knows since when a finding
+// is there.
 package overview
 
 import (
@@ -18,16 +20,19 @@ import (
 // the output of `estorajed status -json`.
 type Cluster struct {
 	apitypes.Status
-	Members []Member `json:"members"` // sorted by name
+	Members  []Member `json:"members"`  // sorted by name
+	Severity string   `json:"severity"` // the worst of the findings
 
-	nodesByTokenDigest        map[string][]string // hash of a token file ("" for no file) -> names of the nodes that use it
-	otherRules, withoutQuotas []string            // the nodes whose rules for prefixes differ; those whose release has no quotas
-	behind, withOwn           []string            // the nodes that obey another policy; those that have tokens or rules which it overrides
-	exposed, unguarded        []string            // the nodes that need no token beyond loopback; those that would without their data directory
-	nodesBySecret             map[string][]string // by apitypes.Status.Secret
-	etcdFailures              map[string]string   // apitypes.Etcd.Failure, by the node's name
-	hasLeader                 bool                // some node reaches etcd's leader
-	fetchedAt                 time.Time           // when the members' Requests were sampled
+	nodesByTokenDigest        map[string][]string           // hash of a token file ("" for no file) -> names of the nodes that use it
+	otherRules, withoutQuotas []string                      // the nodes whose rules for prefixes differ; those whose release has no quotas
+	behind, withOwn           []string                      // the nodes that obey another policy; those that have tokens or rules which it overrides
+	exposed, unguarded        []string                      // the nodes that need no token beyond loopback; those that would without their data directory
+	nodesBySecret             map[string][]string           // by apitypes.Status.Secret
+	etcdFailures              map[string]string             // apitypes.Etcd.Failure, by the node's name
+	problems                  map[string][]apitypes.Problem // by the node's name
+	isOlder                   bool                          // the node that was asked has a release without findings
+	hasLeader                 bool                          // some node reaches etcd's leader
+	fetchedAt                 time.Time                     // when the members' Requests were sampled
 }
 
 // A Member is one node of a Cluster.
@@ -40,14 +45,20 @@ type Member struct {
 	FallsBehind bool    `json:"falls_behind,omitempty"` // that count grows although the node is up
 	CatchingUp  bool    `json:"catching_up"`
 
-	runs     bool // the asked node does not reach it, but knows that a link is to blame
+	runs     bool // the asked node does not reach it, but knows that a link or its starvation is to blame
 	isFaulty bool // a fault lies with this node; a single link has two suspects
 }
 
-// Merge adds the other nodes' statuses to a node's own. statuses has one element for each of own.Members. It is zero
-// for a node that did not answer.
-func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time) *Cluster {
-	o := &Cluster{Status: own, fetchedAt: fetchedAt}
+// Merge adds the other nodes' statuses to a node's own, and judges the result. statuses has one element for each of
+// own.Members. It is zero for a node that did not answer. adminPort is that of the node that was asked, or 0.
+func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time, adminPort int) *Cluster {
+	o := merge(own, statuses, fetchedAt)
+	o.judge(adminPort)
+	return o
+}
+
+func merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time) *Cluster {
+	o := &Cluster{Status: own, fetchedAt: fetchedAt, isOlder: own.Findings == nil}
 	statuses = slices.Clone(statuses)
 	for i, m := range own.Members {
 		if m.Name == own.Node {
@@ -61,13 +72,14 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 	o.mergeLargest(statuses)
 	o.nodesByTokenDigest = map[string][]string{}
 	o.nodesBySecret = map[string][]string{}
-	o.etcdFailures = map[string]string{}
-	haveConnectedDecider := false
+	o.etcdFailures, o.problems = map[string]string{}, map[string][]apitypes.Problem{}
+	haveConnectedDecider, knowsFaults := false, !o.isOlder
 	for _, status := range statuses {
 		o.mergeAccess(status)
+		o.problems[status.Node] = status.Problems
 		o.nodesBySecret[status.Secret] = append(o.nodesBySecret[status.Secret], status.Node)
-		if o.Faults == nil && status.Faults != nil { // an older release has been asked
-			o.Faults, o.Survives = status.Faults, min(o.Survives, status.Survives)
+		if !knowsFaults && (status.Findings != nil || o.Faults == nil && status.Faults != nil) { // an older release has been asked
+			o.Faults, o.Survives, knowsFaults = status.Faults, min(o.Survives, status.Survives), status.Findings != nil
 		}
 		o.Warnings = slices.Compact(slices.Sorted(slices.Values(slices.Concat(o.Warnings, status.Warnings))))
 		o.Upkeep = cmp.Or(o.Upkeep, status.Upkeep) // an older release may have been asked
@@ -75,9 +87,9 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 		if status.Policy != 0 && (status.Own.Rules != "" || cmp.Or(status.Own.Tokens, apitypes.NoTokens) != apitypes.NoTokens) {
 			o.withOwn = append(o.withOwn, status.Node)
 		}
-		if status.Node != "" && status.Policy != o.Policy {
+		if isCurrent := status.Node != "" && !status.Stale; isCurrent && status.Policy != o.Policy {
 			o.behind = append(o.behind, status.Node)
-		} else if status.Node != "" {
+		} else if isCurrent {
 			o.nodesByTokenDigest[status.Tokens] = append(o.nodesByTokenDigest[status.Tokens], status.Node)
 		}
 		// The decider is the node that schedules partition moves. Only the decider knows what blocks a move. A node
@@ -100,16 +112,24 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 			for _, p := range status.Repair.Peers {
 				if p.Name == o.Members[j].Name {
 					o.Members[j].Missed = max(o.Members[j].Missed, p.OwedKeys)
-					o.Members[j].FallsBehind = o.Members[j].FallsBehind || p.OwedGrows
+					o.Members[j].FallsBehind = o.Members[j].FallsBehind || p.OwedGrows && !o.isTroubled(status.Node)
 				}
 			}
 		}
 	}
 	for i, m := range o.Members {
-		o.Members[i].runs = m.State == health.Down && slices.ContainsFunc(o.Faults, func(f health.Fault) bool { return f.Cuts(m.Name) })
+		o.Members[i].runs = m.State == health.Down && slices.ContainsFunc(o.Faults, func(f health.Fault) bool {
+			return f.Cuts(m.Name) || f.Node == m.Name && f.Cause.Starves() && !f.Past
+		})
 		o.Members[i].isFaulty = slices.ContainsFunc(o.Faults, func(f health.Fault) bool { return f.Node == m.Name && len(f.Peers) != 1 })
 	}
 	return o
+}
+
+// isTroubled reports whether a node has a fault, or requests that fail. It is then no witness against others.
+func (o *Cluster) isTroubled(node string) bool {
+	return slices.ContainsFunc(o.Faults, func(f health.Fault) bool { return f.Node == node }) ||
+		slices.ContainsFunc(o.Members, func(m Member) bool { return m.Name == node && m.Recent.Failed > 0 })
 }
 
 // mergeAccess notes whether a node is open to other machines, or is only a lost disk away from that.
@@ -131,6 +151,7 @@ func (r *Member) addSelfReport(status apitypes.Status) {
 	for _, self := range status.Members {
 		if self.Name == r.Name && status.Node == r.Name {
 			r.Storage, r.Expected, r.Requests, r.Traffic = self.Storage, self.Expected, self.Requests, self.Traffic
+			r.CertificateExpires, r.Recent = cmp.Or(self.CertificateExpires, r.CertificateExpires), cmp.Or(r.Recent, self.Recent)
 			r.Full = r.Full || self.Full // heartbeats do not tell of a disk that refuses only long values
 			r.CatchingUp = status.Repair != nil && status.Repair.CatchingUp
 		}

@@ -26,8 +26,7 @@ type Sources struct {
 	Reports   map[ring.NodeID]Report // including the node itself; a node that gave none is absent
 	Ring      []apitypes.RingSpan
 	Links     []health.LinkState
-	AdminPort int      // of this node; 0 if it has none
-	Forgotten []string // the forgotten nodes, if the members are too few to hold their copies
+	AdminPort int // of this node; 0 if it has none
 	Now       time.Time
 }
 
@@ -41,28 +40,45 @@ func (s Sources) Within(mayRead func(prefix string) bool) Sources {
 	return s
 }
 
-// ForPage returns the body of /_overview.
-func ForPage(s Sources) *apitypes.Overview {
-	statuses, reports := make([]apitypes.Status, len(s.Own.Members)), map[string]Report{}
+// Cluster merges and judges the sources.
+func (s Sources) Cluster() *Cluster {
+	statuses := make([]apitypes.Status, len(s.Own.Members))
+	s.Own.Members = slices.Clone(s.Own.Members)
 	for i, m := range s.Own.Members {
-		if r, ok := s.Reports[ring.NodeID(m.ID)]; ok && m.State != health.Down {
-			statuses[i], reports[m.Name] = r.Status, r
+		if r, ok := s.reportOf(m); ok {
+			statuses[i] = r.Status
+			r.describe(&s.Own.Members[i])
 		}
 	}
-	o := Merge(s.Own, statuses, s.Now)
-	page := &apitypes.Overview{Status: o.Status, Headline: o.headline(), Summary: o.Summary(), EtcdSummary: o.EtcdSummary(), RingSummary: o.RingSummary(), Ring: s.Ring, Links: s.Links}
-	page.BackupSummary = o.BackupSummary()
+	return Merge(s.Own, statuses, s.Now, s.AdminPort)
+}
+
+func (s Sources) reportOf(m apitypes.Member) (r Report, ok bool) {
+	r, ok = s.Reports[ring.NodeID(m.ID)]
+	return r, ok && m.State != health.Down
+}
+
+// describe adds what releases before 0.7 tell only in their Report.
+func (r Report) describe(m *apitypes.Member) {
+	if !r.CertificateExpires.IsZero() {
+		m.CertificateExpires = r.CertificateExpires.UTC().Format(time.RFC3339)
+	}
+}
+
+// ForPage returns the body of /_overview.
+func ForPage(s Sources) *apitypes.Overview {
+	o := s.Cluster()
+	page := &apitypes.Overview{
+		Status: o.Status, Severity: o.Severity, Headline: o.headline(), Summary: o.Summary(), Advice: o.advice(),
+		EtcdSummary: o.EtcdSummary(), RingSummary: o.RingSummary(), BackupSummary: o.BackupSummary(), Ring: s.Ring, Links: s.Links,
+	}
 	for _, m := range o.Members {
 		member := apitypes.OverviewMember{Member: m.Member, Missed: m.Missed, CatchingUp: m.CatchingUp, StateText: m.StateText(), VersionText: m.VersionText()}
-		if r, ok := reports[m.Name]; ok {
+		if r, ok := s.reportOf(m.Member); ok {
 			member.Traffic = &r.Traffic
-			if !r.CertificateExpires.IsZero() {
-				member.CertificateExpires = r.CertificateExpires.UTC().Format(time.RFC3339)
-			}
 		}
 		page.Members = append(page.Members, member)
 	}
-	page.Advice, page.Severity = advise(o, s)
 	return page
 }
 

@@ -76,7 +76,7 @@ func TestHeadlineBeginsWithWhatMatters(t *testing.T) {
 		"b and c are down, or a is cut off. No keys are served.":                     {"rdd", apitypes.Status{Unavailable: 8}},
 		"b is down. a is not ready. Some keys are not served.":                       {"sdrr", apitypes.Status{Unavailable: 4}},
 		"4 of 5 nodes are down, or a is cut off. No keys are served.":                {"rdddd", apitypes.Status{Unavailable: 8}},
-		"a cannot reach c. All keys are served.":                                     {"rrd", apitypes.Status{Degraded: 8, Faults: []health.Fault{{Node: "a", Peers: []string{"c"}, Text: "a cannot reach c"}}}},
+		"a cannot reach c. All keys are served.":                                     {"rrd", apitypes.Status{Degraded: 8, Faults: []health.Fault{{Cause: health.Cut, Node: "a", Peers: []string{"c"}, Text: "a cannot reach c"}}}},
 		"Some keys are damaged.":                                                     {"r", apitypes.Status{Damaged: 1}},
 		"a does not serve yet.":                                                      {"sdd", apitypes.Status{Waiting: "for b"}},
 		"a is out of disk space. Some or all writes fail, but all keys can be read.": {"f", apitypes.Status{ReadOnly: 8}},
@@ -90,7 +90,7 @@ func TestHeadlineBeginsWithWhatMatters(t *testing.T) {
 			}
 			o.Status.Members = append(o.Status.Members, m)
 		}
-		if got := Merge(o.Status, make([]apitypes.Status, len(tc.nodes)), time.Time{}).headline(); got != want {
+		if got := Merge(o.Status, make([]apitypes.Status, len(tc.nodes)), time.Time{}, 0).headline(); got != want {
 			t.Errorf("%s: %q, want %q", tc.nodes, got, want)
 		}
 	}

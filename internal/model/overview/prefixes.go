@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/model/rules"
 )
 
-// quotaWarning is the share of a quota from which the summary names it. A quota that evicts is named once it is exceeded.
+// quotaWarning is the share of a quota from which a finding names it. A quota that evicts is named once it is exceeded.
 const quotaWarning = 0.9
 
 // mergePrefixes adds up the nodes' counters, and notes which nodes have other rules.
@@ -21,7 +21,7 @@ func (o *Cluster) mergePrefixes(statuses []apitypes.Status) {
 			continue
 		case s.Rules == "":
 			o.withoutQuotas = append(o.withoutQuotas, s.Node)
-		case s.Rules != o.Rules && s.Policy == o.Policy:
+		case s.Rules != o.Rules && s.Policy == o.Policy && !s.Stale:
 			o.otherRules = append(o.otherRules, s.Node)
 		}
 		for _, theirs := range s.Prefixes {
@@ -45,20 +45,23 @@ func sortedNames(nodes []string) string {
 	return strings.Join(slices.Sorted(slices.Values(nodes)), ", ")
 }
 
-// ruleProblems returns the summary's lines on rules and quotas.
-func (o *Cluster) ruleProblems() (lines []string) {
-	if line := o.RulesDiffer(); line != "" {
-		lines = append(lines, line)
+func (j *judge) differentRules() {
+	if len(j.otherRules) > 0 {
+		j.find(j.otherRules, fmt.Sprintf("the rules for prefixes differ between %s and %s", j.Node, sortedNames(j.otherRules)))
 	}
-	if len(o.withoutQuotas) > 0 && slices.ContainsFunc(o.Prefixes, func(p apitypes.Prefix) bool { return p.Quota != 0 || p.Public || p.KeepSeconds != 0 }) {
-		lines = append(lines, fmt.Sprintf("The rules for prefixes differ: the release of %s knows none of -quota, -public and -keep.", sortedNames(o.withoutQuotas)))
+	if len(j.withoutQuotas) > 0 && slices.ContainsFunc(j.Prefixes, func(p apitypes.Prefix) bool { return p.Quota != 0 || p.Public || p.KeepSeconds != 0 }) {
+		names := sortedNames(j.withoutQuotas)
+		j.find(j.withoutQuotas, "the rules for prefixes differ: the release of "+names+" knows none of -quota, -public and -keep", step("", "Upgrade %s.", names))
 	}
-	for _, p := range o.Prefixes {
+}
+
+func (j *judge) usedQuotas() {
+	for _, p := range j.Prefixes {
 		if isNearlyFull(p) {
-			lines = append(lines, fmt.Sprintf("The prefix %q uses %s of its quota of %s; writes beyond that get 413.", p.Prefix, rules.FormatBytes(p.QuotaUsed), rules.FormatQuota(p.Quota)))
+			j.find(nil, fmt.Sprintf("the prefix %q uses %s of its quota of %s; writes beyond that get 413", p.Prefix, rules.FormatBytes(p.QuotaUsed), rules.FormatQuota(p.Quota)),
+				step(duCommand(p.Prefix), "Delete keys with the prefix %q, or raise its -quota.", p.Prefix))
 		}
 	}
-	return lines
 }
 
 func isNearlyFull(p apitypes.Prefix) bool {

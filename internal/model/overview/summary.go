@@ -7,75 +7,30 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/health"
 )
 
-// Summary returns the half-broken nodes and the verdict, followed by all else that needs attention.
-func (o *Cluster) Summary() []string {
-	ready := 0
-	for _, m := range o.Members {
-		if m.Ready {
-			ready++
-		}
+// Lead returns the lines with which a status begins: the half-broken nodes, the verdict on the copies, and what lies ahead.
+func (o *Cluster) Lead() []string {
+	ready := len(o.members(func(m Member) bool { return m.Ready }))
+	verdict := cmp.Or(o.Verdict, o.olderVerdict())
+	if o.has(requestsFailing) && !o.isOutOfCopies() {
+		verdict += ", but some requests fail"
 	}
-	lines := []string{o.causes() + fmt.Sprintf("%d of %d nodes serve. %s.", ready, len(o.Members), cmp.Or(o.Verdict, o.olderVerdict()))}
-	if o.Verdict != "" && o.Waiting == "" {
-		if margin := o.margin(); margin != "" {
-			lines = append(lines, margin)
-		}
-		if o.Outlook != "" {
-			lines = append(lines, o.Outlook+".")
-		}
-		problem, label := o.Etcd.Problem, "Trouble: "
-		if outage, ok := strings.CutPrefix(o.Verdict, health.NotAllServed); ok { // Etcd.Problem then begins with the same text
-			problem, label = strings.TrimPrefix(strings.TrimPrefix(problem, outage), "; "), "Also: "
-		}
-		if problem != "" {
-			lines = append(lines, label+problem+".")
-		}
+	lines := []string{o.sentences(cause) + fmt.Sprintf("%d of %d nodes serve. %s.", ready, len(o.Members), verdict)}
+	if o.Verdict == "" || o.Waiting != "" {
+		return lines
 	}
-	for _, warning := range o.Warnings {
-		lines = append(lines, "Warning: "+warning)
+	if margin := o.margin(); margin != "" {
+		lines = append(lines, margin)
 	}
-	lines = append(lines, o.fullDisks()...)
-	for _, m := range o.Members {
-		if m.GaveBack {
-			lines = append(lines, fmt.Sprintf("%s gives its partitions back, because its disk is full: give it a larger disk or a lower -weight, and restart it.", m.Name))
-		}
-		if s := m.Storage; s != nil && s.Index != nil && !s.Index.Ready {
-			lines = append(lines, fmt.Sprintf("%s takes no part in lists until its index of keys is built: %d %% done (%s).", m.Name, int(100*s.Index.Progress), s.Index.Reason))
-		}
+	if o.Outlook != "" {
+		lines = append(lines, o.Outlook+".")
 	}
-	if o.ZoneRisk != "" {
-		lines = append(lines, "Too few zones: "+o.ZoneRisk+".")
-	}
-	if withoutTokens := o.nodesByTokenDigest[""]; len(o.nodesByTokenDigest) > 1 && len(withoutTokens) > 0 {
-		lines = append(lines, fmt.Sprintf("Clients can use %s without a token, but the other nodes require one.", strings.Join(withoutTokens, ", ")))
-	} else if len(o.nodesByTokenDigest) > 1 {
-		lines = append(lines, "The nodes have different token files: copy the latest file to all nodes.")
-	}
-	if len(o.exposed) > 0 {
-		lines = append(lines, fmt.Sprintf("Warning: anyone who can reach %s may read, write and delete all keys without a token.", sortedNames(o.exposed)))
-	}
-	if len(o.unguarded) > 0 {
-		lines = append(lines, fmt.Sprintf("With an empty data directory, %s would need no token: set -require-tokens there.", sortedNames(o.unguarded)))
-	}
-	if nodes := o.nodesBySecret[apitypes.SecretChanged]; nodes != nil {
-		lines = append(lines, fmt.Sprintf("The file of -secret on %s has another CA than the cluster. That changes no token and no certificate, and an empty node cannot join with it: "+
-			"'sudo estorajed secret NEW_FILE' on a node writes one that fits.", sortedNames(nodes)))
-	}
-	if nodes := o.nodesBySecret[apitypes.SecretUnreadable]; nodes != nil {
-		lines = append(lines, fmt.Sprintf("The file of -secret on %s cannot be read. A node needs it after the loss of its disk.", sortedNames(nodes)))
-	}
-	if len(o.behind) > 0 {
-		lines = append(lines, fmt.Sprintf("The latest change of tokens and rules has not reached all nodes: %s differs from %s.", o.Node, sortedNames(o.behind)))
-	}
-	if len(o.withOwn) > 0 {
-		lines = append(lines, fmt.Sprintf("The cluster holds the tokens and rules, so those in the settings of %s are ignored: remove the rules, and write {} into the token file.", sortedNames(o.withOwn)))
-	}
-	return append(lines, o.ruleProblems()...)
+	return lines
 }
+
+func (o *Cluster) isOutOfCopies() bool { return o.Unavailable+o.ReadOnly+o.Damaged > 0 }
 
 // olderVerdict stands in for the verdict of an older release. Such a node does not count lost or incomplete copies, so
 // its word is not enough to say that all is well.
@@ -94,7 +49,7 @@ func (o *Cluster) olderVerdict() string {
 // margin says how many more failures the cluster survives. It returns "" during an outage.
 func (o *Cluster) margin() string {
 	switch {
-	case o.Unavailable+o.ReadOnly+o.Damaged > 0:
+	case o.isOutOfCopies():
 		return ""
 	case slices.ContainsFunc(o.Members, func(m Member) bool { return m.FallsBehind }) && o.Survives < 2:
 	case o.Survives == 1:

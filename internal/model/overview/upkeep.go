@@ -30,22 +30,39 @@ func (o *Cluster) BackupSummary() string {
 	return fmt.Sprintf("Last verified backup: %smade %s, verified %s.", what, b.Made.UTC().Format(layout), b.Verified.UTC().Format(layout))
 }
 
-// onUpkeep advises on backups that have stopped, and on balancers whose certificates end.
-func (a *adviser) onUpkeep() {
-	if a.Upkeep == nil {
+func (j *judge) stoppedBackups() {
+	if j.Upkeep == nil || j.Upkeep.Backup == nil {
 		return
 	}
 	const turnOn = "sudo systemctl enable --now estorajed-backup.timer"
-	switch b := a.Upkeep.Backup; {
-	case b == nil:
-	case b.OnNode && !slices.ContainsFunc(a.Members, func(m Member) bool { return m.Name == b.Host }):
-		a.add(turnOn, "%s made the backups, and has left the cluster. Turn them on at another node.", b.Host)
-	case a.fetchedAt.Sub(b.Made) > apitypes.BackupAgeMax:
-		a.add(turnOn, "Backups have stopped: the last is %.0f hours old. See 'journalctl -u estorajed-backup' on %s, or turn them on at another node.", a.fetchedAt.Sub(b.Made).Hours(), cmp.Or(b.Host, "their machine"))
+	switch b := j.Upkeep.Backup; {
+	case b.OnNode && !slices.Contains(namesOf(j.Members), b.Host):
+		j.find(nil, b.Host+" made the backups, and has left the cluster", step(turnOn, "Turn them on at another node."))
+	case j.fetchedAt.Sub(b.Made) > apitypes.BackupAgeMax:
+		j.find(nil, fmt.Sprintf("backups have stopped: the last is %.0f hours old", j.fetchedAt.Sub(b.Made).Hours()),
+			step(turnOn, "See 'journalctl -u estorajed-backup' on %s, or turn them on at another node.", cmp.Or(b.Host, "their machine")))
 	}
-	for _, host := range slices.Sorted(maps.Keys(a.Upkeep.Balancers)) {
-		if end := a.Upkeep.Balancers[host]; end.Sub(a.fetchedAt) < certificateNotice {
-			a.add("", "The certificate of the balancer on %s is valid only until %s. Renew it there.", host, end.UTC().Format(time.DateOnly))
+}
+
+// certificateNotice is how long before a certificate's end it is named. The alert uses the same time.
+const certificateNotice = 30 * 24 * time.Hour
+
+func (j *judge) endingCertificates() {
+	for _, m := range j.Members {
+		if end, err := time.Parse(time.RFC3339, m.CertificateExpires); err == nil && end.Sub(j.fetchedAt) < certificateNotice {
+			j.find([]string{m.Name}, fmt.Sprintf("the certificate of %s, or its CA, is valid only until %s", m.Name, end.UTC().Format(time.DateOnly)),
+				step(command("certs", m.Name+"="+hostOf(m)), "%s", j.check.Step))
+		}
+	}
+}
+
+func (j *judge) endingBalancers() {
+	if j.Upkeep == nil {
+		return
+	}
+	for _, host := range slices.Sorted(maps.Keys(j.Upkeep.Balancers)) {
+		if end := j.Upkeep.Balancers[host]; end.Sub(j.fetchedAt) < certificateNotice {
+			j.find(nil, fmt.Sprintf("the certificate of the balancer on %s is valid only until %s", host, end.UTC().Format(time.DateOnly)))
 		}
 	}
 }

@@ -15,15 +15,15 @@ func TestAdviceWhenBackupsStopOrACertificateEnds(t *testing.T) {
 		return map[string]time.Time{"h9": now.AddDate(0, 0, days)}
 	}
 	for want, u := range map[string]apitypes.Upkeep{
-		"":                       {Backup: &apitypes.Backup{Host: "laptop", Made: now.Add(-35 * time.Hour)}, Balancers: ends(31)},
-		"is 37 hours old":        {Backup: &apitypes.Backup{Host: "h2", OnNode: true, Made: now.Add(-37 * time.Hour)}},
-		"h1 made the backups":    {Backup: &apitypes.Backup{Host: "h1", OnNode: true, Made: now}},
-		"only until 2027-02-02.": {Balancers: ends(29)},
+		"":                      {Backup: &apitypes.Backup{Host: "laptop", Made: now.Add(-35 * time.Hour)}, Balancers: ends(31)},
+		"is 37 hours old":       {Backup: &apitypes.Backup{Host: "h2", OnNode: true, Made: now.Add(-37 * time.Hour)}},
+		"h1 made the backups":   {Backup: &apitypes.Backup{Host: "h1", OnNode: true, Made: now}},
+		"only until 2027-02-02": {Balancers: ends(29)},
 	} {
-		own := apitypes.Status{Node: "h2", Members: []apitypes.Member{{Node: apitypes.Node{Name: "h2"}}}, Upkeep: &u}
-		steps := Merge(own, make([]apitypes.Status, 1), now).NextSteps()
+		own := apitypes.Status{Node: "h2", Members: []apitypes.Member{{Node: apitypes.Node{Name: "h2"}, Ready: true}}, Upkeep: &u, Exposed: new(false)}
+		steps := Merge(own, make([]apitypes.Status, 1), now, 0).Findings
 		if len(steps) != min(len(want), 1) || want != "" && !strings.Contains(steps[0].Text, want) {
-			t.Errorf("got %q, want %q", steps, want)
+			t.Errorf("got %+v, want %q", steps, want)
 		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // seriesBudget is the maximum number of series that one node may export, including classic buckets. Per-peer metrics
 // are extra; with them, the budget is 4,000.
-const seriesBudget = 1900
+const seriesBudget = 1910
 
 func TestGatheredMetricsMatchCatalogue(t *testing.T) {
 	families := gather(t, newTestMetrics())
@@ -130,7 +130,7 @@ func TestSeriesStayWithinTheBudget(t *testing.T) {
 }
 
 func TestScrapeStaysSmall(t *testing.T) {
-	const limit = 200_000
+	const limit = 202_000
 	if body := scrape(t, newTestMetrics(), "text/plain"); len(body) > limit {
 		t.Errorf("a scrape is %d bytes; %d are allowed", len(body), limit)
 	}

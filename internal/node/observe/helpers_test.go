@@ -123,8 +123,12 @@ func freshStatus() observe.Status {
 		Connections:   func() (int, int) { return 1, 2 },
 		TokensRefused: func() bool { return false },
 		EndingTokens:  func() []*token.Token { return []*token.Token{{Name: "ci", Expires: time.Unix(2e9, 0)}} },
-		Faults:        func() []health.Fault { return []health.Fault{{Node: "n2", Cause: health.SlowDisk}} },
-		Usage:         func() map[string]usage.Total { return map[string]usage.Total{"ci": {}} },
+		Findings: func() []apitypes.Finding {
+			return []apitypes.Finding{{Code: "quota_used", Severity: "warning"}, {Code: "quota_used", Severity: "warning"}}
+		},
+		PassesStrict: func() bool { return true },
+		Faults:       func() []health.Fault { return []health.Fault{{Node: "n2", Cause: health.SlowDisk}} },
+		Usage:        func() map[string]usage.Total { return map[string]usage.Total{"ci": {}} },
 		Upkeep: func() apitypes.Upkeep {
 			return apitypes.Upkeep{Backup: &apitypes.Backup{}, Balancers: map[string]time.Time{"h9": time.Unix(2e9, 0)}}
 		},

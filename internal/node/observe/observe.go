@@ -83,6 +83,7 @@ type Observer struct {
 	quickThreshold time.Duration
 	scrubPeriod    time.Duration
 	recent         recentRequests
+	trouble        troubleCounts
 	tokens         *token.Tokens
 	meter          usage.Meter
 	lateAnswers    sync.Map // maps a ring.NodeID to an *atomic.Uint64 that counts how often that node answered too slowly

@@ -73,9 +73,9 @@ func (o *Observer) PeerEvents() peer.Events {
 		},
 		Lossy: func(node ring.NodeID, lossy bool) {
 			if lossy {
-				o.logger.Warn("large packets to a peer are lost, so this node avoids it", "peer", o.nameOf(node), "hint", "check the MTU of the path")
+				o.logger.Warn("large messages to a peer are late or lost, so this node avoids it", "peer", o.nameOf(node), "hint", "'estorajed status' names the cause, if it is known")
 			} else {
-				o.logger.Info("large packets reach a peer again", "peer", o.nameOf(node))
+				o.logger.Info("large messages reach a peer again", "peer", o.nameOf(node))
 			}
 		},
 		Overloaded: func(ring.NodeID) { m.PeerOverloads.At().Inc() },

@@ -14,6 +14,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/model/register"
 	"github.com/estorajed/estorajed/internal/node/observe"
 	"github.com/estorajed/estorajed/internal/replication/listing"
@@ -43,6 +44,33 @@ func newRecorder(t *testing.T) (*observe.Observer, func(ending)) {
 			events.Failed(ctx, e.cause)
 		}
 		events.Finished(ctx, api.Summary{Route: route, Method: "GET", Status: e.status, Elapsed: e.elapsed})
+	}
+}
+
+func TestOnlyTheNodesOwnFailuresAreTrouble(t *testing.T) {
+	for want, endings := range map[health.Requests][]ending{
+		{Total: 7}: {
+			{status: 200},
+			{status: 400},
+			{status: 403},
+			{status: 408},
+			{status: 413, reason: api.ReasonQuota},
+			{status: 499},
+			{status: 501},
+			{route: api.RouteReady, status: 503},
+			{route: api.RouteWait, status: 429},
+			{route: api.RouteList, status: 200, elapsed: time.Minute},
+		},
+		{Total: 5, Failed: 5}: {{status: 429}, {status: 503}, {status: 504, elapsed: time.Minute}, {status: 507}, {route: api.RouteList, status: 503}},
+		{Total: 2, Slow: 2}:   {{status: 200, elapsed: 2 * time.Second}, {status: 499, elapsed: 2 * time.Second}},
+	} {
+		o, report := newRecorder(t)
+		for _, e := range endings {
+			report(e)
+		}
+		if got := o.RequestCounts(); got != want {
+			t.Errorf("%v: %+v, want %+v", endings, got, want)
+		}
 	}
 }
 

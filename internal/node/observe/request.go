@@ -183,6 +183,7 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 		}
 		ro.log(ctx, state, s, steps)
 		ro.remember(ctx, state, s, steps)
+		ro.countTrouble(&s, slow)
 	}
 	ro.countUsage(ctx, state, &s)
 	if s.AuditedKey != "" {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/base/telemetry"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/replication/coordinator"
 	"github.com/estorajed/estorajed/internal/replication/replica"
@@ -286,6 +287,18 @@ func (f *families) node(build Build) []telemetry.Metric {
 			Help:   "1 while /_ready answers 200.",
 			Use:    "If it stays 0 for longer than a restart takes, /_ready gives the reason.",
 			Target: telemetry.FlagOf(func(s health.Fitness) bool { return s.Ready() }),
+		},
+		{
+			Name: "strict_ready", Unit: "0 or 1",
+			Help:   "1 while /_ready?strict answers 200.",
+			Use:    "If it is 0, the node is not ready, cut off or unsteady, and balancers prefer other nodes.",
+			Target: telemetry.FlagOf(func(s passesStrict) bool { return bool(s) }),
+		},
+		{
+			Name: "finding", Unit: "1", Labels: []telemetry.Label{{Name: "code"}, {Name: "severity"}, {Name: "node"}}, Essential: true,
+			Help:   "1 for each finding of 'estorajed status'.",
+			Use:    "The status has the words and the next step. The label node is empty if the finding concerns the whole cluster.",
+			Target: telemetry.FlagOf(func(apitypes.Finding) bool { return true }),
 		},
 		{
 			Name: "fault", Unit: "1", Labels: []telemetry.Label{{Name: "node"}, {Name: "cause"}, {Name: "peers"}}, Essential: true,

@@ -22,8 +22,8 @@ func (f *families) peer() []telemetry.Metric {
 		},
 		{
 			Name: "peer_large_packets_lost", Unit: "0 or 1", Labels: byPeer,
-			Help:   "1 while only small packets pass to or from the peer.",
-			Use:    "The nodes avoid the path. Check its MTU, and that no firewall drops ICMP.",
+			Help:   "1 while large messages to or from the peer are late or lost.",
+			Use:    "The nodes avoid the path. The cause may be its MTU, packet loss or a starved node; 'estorajed status' names it if it can tell.",
 			Target: telemetry.FlagOf(func(s peer.Status) bool { return s.Lossy }),
 		},
 		{

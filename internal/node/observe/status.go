@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"slices"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/model/apitypes"
@@ -44,6 +45,8 @@ type Status struct {
 	EndingTokens  func() []*token.Token // see token.Tokens.Ending
 	PolicySerial  func() uint64
 	Faults        func() []health.Fault
+	Findings      func() []apitypes.Finding
+	PassesStrict  func() bool // whether /_ready?strict answers 200
 	Usage         func() map[string]usage.Total
 	Upkeep        func() apitypes.Upkeep
 }
@@ -52,6 +55,7 @@ type Status struct {
 type (
 	connections     struct{ open, limit int }
 	tokensRefused   bool
+	passesStrict    bool
 	tokenExpiry     time.Time
 	policySerial    uint64
 	certExpiry      time.Time
@@ -114,6 +118,17 @@ func (o *Observer) RegisterStatus(parts Status) {
 			for _, f := range parts.Faults() {
 				s.Report(f, f.Node, string(f.Cause), health.And(f.Peers))
 			}
+		}
+		if parts.Findings != nil {
+			findings := parts.Findings()
+			for i, f := range findings {
+				if !slices.ContainsFunc(findings[:i], f.Matches) {
+					s.Report(f, f.Code, f.Severity, f.Node)
+				}
+			}
+		}
+		if parts.PassesStrict != nil {
+			s.Report(passesStrict(parts.PassesStrict()))
 		}
 		if parts.Usage != nil {
 			for name, total := range parts.Usage() {

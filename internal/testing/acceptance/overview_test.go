@@ -59,7 +59,7 @@ func TestOneNodeGivesThePageAllThatItShows(t *testing.T) {
 	list := strings.ReplaceAll(c.initialClusterEntry(0)+","+c.initialClusterEntry(2), "http://", "https://")
 	c.signal(2, syscall.SIGSTOP)
 	awaitOverview("how to replace the frozen node", func(o apitypes.Overview) bool {
-		return o.Severity == "warning" && o.Members[1].Traffic != nil && o.Members[2].Traffic == nil && len(o.Advice) == 2 &&
+		return o.Severity == "warning" && o.Members[1].Traffic != nil && o.Members[2].Traffic == nil && len(o.Advice) >= 2 &&
 			strings.HasSuffix(o.Advice[1].Command, " -add -initialCluster "+list)
 	})
 	c.Nodes[1].Kill()

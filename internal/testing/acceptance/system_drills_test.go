@@ -15,6 +15,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,7 @@ import (
 	"github.com/estorajed/estorajed/internal/base/sleep"
 	"github.com/estorajed/estorajed/internal/cli/client"
 	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/health"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 	"github.com/estorajed/estorajed/internal/testing/rig"
@@ -80,6 +82,8 @@ func drills() []faultDrill {
 				return d.drop(`meta mark 3 tcp dport { ETCD }`, `ip daddr 127.0.0.3 tcp dport { ETCD }`)
 			},
 		},
+		{name: "flapping link", words: `node_3 dropped out \d+ times in 10 minutes\.`, step: "Check the network of node_3", begin: drillCluster.flap},
+		{name: "no descriptors", words: `node_3 has run out of file descriptors\.`, step: "LimitNOFILE", begin: drillCluster.limitDescriptors},
 		{name: "certificate of another CA", words: `node_3 has a certificate of another CA\.`, step: "the cluster's CA", begin: drillCluster.changeCA},
 	}
 }
@@ -98,7 +102,7 @@ func TestSystemDrills(t *testing.T) {
 		d.node(2).stop()
 		d.node(2).start()
 		for end := time.Now().Add(10 * time.Second); time.Now().Before(end); {
-			if o, err := d.overview(0); err != nil || len(o.Faults) > 0 {
+			if o, err := d.overview(0); err != nil || slices.ContainsFunc(o.Faults, func(f health.Fault) bool { return f.Cause != health.CPUShortage }) {
 				t.Fatalf("%q, %v", o.Headline, err)
 			}
 		}
@@ -190,6 +194,24 @@ func (d drillCluster) stutter() (end func()) {
 	return d.repeat(1, func(ctx context.Context, _ int) { d.Nodes[2].Stutter(ctx) })
 }
 
+// flap cuts node_3 off until all notice, lets it return, and so on.
+func (d drillCluster) flap() (end func()) {
+	return d.repeat(1, func(ctx context.Context, _ int) {
+		heal := d.drop(`meta mark 3 tcp dport PEER`, `ip daddr 127.0.0.3 tcp dport PEER`)
+		_ = sleep.For(ctx, 2*time.Second)
+		heal()
+		_ = sleep.For(ctx, 3*time.Second)
+	})
+}
+
+func (d drillCluster) limitDescriptors() (end func()) {
+	mustRun(d.t, "setpriv", "--clear-groups", "--regid=6003", "prlimit", fmt.Sprint("--pid=", d.Nodes[2].PID()), "--nofile=40")
+	return func() {
+		d.node(2).stop()
+		d.launch(2)
+	}
+}
+
 // changeCA restarts node_3 with the files of another CA.
 func (d drillCluster) changeCA() (end func()) {
 	n, other := d.Nodes[2], d.t.TempDir()
@@ -262,11 +284,26 @@ func (d drillCluster) command(args ...string) (string, error) {
 	return runEstorajed(append(args, "-host", first.Host, d.portFlag(), "-certs", filepath.Join(d.certs, "node_1"), first.Flags[len(first.Flags)-1])...)
 }
 
+// awaitHealthy waits until the last fault is over. The nodes would remember it for longer, so they then restart together.
 func (d drillCluster) awaitHealthy() {
 	d.t.Helper()
+	d.awaitOnly("unsteady", "requests_failing", "requests_slow")
+	for _, n := range d.Nodes {
+		n.Kill()
+	}
+	d.start(nil)
+	d.awaitOnly()
+}
+
+// awaitOnly waits until all copies are back, and the nodes have no other findings. A busy machine may add its own.
+func (d drillCluster) awaitOnly(codes ...string) {
+	d.t.Helper()
+	isOther := func(f apitypes.Finding) bool {
+		return !slices.Contains(codes, f.Code) && f.Code != "cpu_shortage" && (len(codes) == 0 || !strings.HasSuffix(f.Text, "on and off"))
+	}
 	poll.Until(d.t, time.Minute, func() error {
 		for i := range d.Nodes {
-			if o, err := d.overview(i); err != nil || o.Severity != apitypes.SeverityOK || o.Survives != 1 {
+			if o, err := d.overview(i); err != nil || slices.ContainsFunc(o.Findings, isOther) || o.Degraded > 0 || len(codes) == 0 && o.Survives != 1 {
 				return fmt.Errorf("node %d says %q: %w", i+1, o.Summary, err)
 			}
 		}
@@ -277,12 +314,12 @@ func (d drillCluster) awaitHealthy() {
 // awaitNamed waits until node_1 has the drill's words. Meanwhile no node may blame one that has no part in the fault.
 func (d drillCluster) awaitNamed(drill faultDrill) {
 	var o apitypes.Overview
-	words := regexp.MustCompile("^" + drill.words)
+	words := regexp.MustCompile(`^(\S+ is short of processor time[^.]*\. )*` + drill.words)
 	took := poll.Until(d.t, namedWithin, func() (err error) {
 		for _, i := range []int{2, 1, 0} {
 			o, err = d.overview(i)
 			for _, f := range o.Faults {
-				if f.Node != "node_3" && !strings.Contains(drill.words, f.Node+" and node_3") {
+				if f.Node != "node_3" && f.Cause != health.CPUShortage && !strings.Contains(drill.words, f.Node+" and node_3") {
 					d.t.Fatalf("node %d blames %s: %s", i+1, f.Node, o.Headline)
 				}
 			}

@@ -229,7 +229,7 @@ func TestSystemFullDiskIsToldAndHasAWayOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFillerFiles(t, filepath.Join(disk, "others"), 1, int(fs.Bavail)*int(fs.Bsize)-12<<20)
-	poll.Until(t, writesResumeTimeout, func() error { return c.try("status", 0, `The largest prefixes there: "old/"`) })
+	poll.Until(t, writesResumeTimeout, func() error { return c.try("status", 0, `the largest prefixes on full disks are "old/"`) })
 	putAll("files/%d")
 	putAll("cache/%d")
 	for i := range 30 {

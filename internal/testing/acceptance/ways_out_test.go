@@ -236,18 +236,19 @@ func (o *drill) indexOf(name string) int {
 
 var (
 	advisedCommand = regexp.MustCompile(`(?m)^(.*)\n    (?:sudo )?estorajed (.*)|^(.*)see what 'estorajed (rescue[^']*)' says here`)
+	otherFindings  = regexp.MustCompile(`(?m)^.*\[(?:copies_missing|small_cluster|disk_\w+)\b.*\]\n(?:  .*\n)+`)
 	advisedNode    = regexp.MustCompile(`run this on (node_\d)`)
 	confirmation   = regexp.MustCompile(`run: estorajed (forget .* -yes)`)
 )
 
-// followAdvice runs the first command that status prints, and returns false if the cluster has settled instead. Like a
-// person, it acts only on what it has read a few times.
+// followAdvice runs the first command that status prints for a lost node or etcd, and returns false if the cluster has
+// settled instead. Like a person, it acts only on what it has read a few times.
 func (o *drill) followAdvice() bool {
 	var advice []string
 	last, times := "", 0
 	poll.Until(o.t, 4*formTimeout, func() error {
 		_, out, _ := o.command(o.survivor(), "status")
-		if advice = advisedCommand.FindStringSubmatch(out); advice == nil {
+		if advice = advisedCommand.FindStringSubmatch(otherFindings.ReplaceAllString(out, "")); advice == nil {
 			running := len(slices.DeleteFunc(slices.Clone(o.Nodes), func(d *harness.Daemon) bool { return !d.Running() }))
 			if err := o.checkSettled(running, running-1+running%2); err != nil {
 				return fmt.Errorf("%w; status advises nothing:\n%s", err, out)

@@ -42,6 +42,12 @@ func clusterBoard() board {
 				graph(13, "Half-broken nodes", units.Short,
 					"How many nodes blame a node for each cause. Normal: none. 'estorajed status' has the next step. See EstorajedNodeHalfBroken in the runbook.",
 					query("{{node}}: {{cause}}", `count by (node, cause) (estorajed_fault{$cluster})`)).NoValue("none").Span(quarter).Height(matrixHeight),
+				graph(14, "Findings", units.Short,
+					"How many nodes have each warning or outage of 'estorajed status', which has the words and the next step. Normal: none.",
+					query("{{code}} {{node}}", `count by (code, node) (estorajed_finding{$cluster,severity!="notice"})`)).NoValue("none").Span(half),
+				graph(15, "Left out by balancers", units.Short,
+					"1 while a node fails /_ready?strict: it is not ready, cut off or unsteady. Normal: 0, except during a restart. If not, 'estorajed status' says why.",
+					query(byNode, `1 - estorajed_strict_ready{$nodes}`)).Max(1).Span(half),
 			}},
 			{title: "etcd: cluster metadata", panels: panels{
 				graph(20, "Voters", units.Short,

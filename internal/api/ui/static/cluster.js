@@ -2,7 +2,7 @@
 
 import { curl } from "./api.js";
 import { h } from "./dom.js";
-import { bytes, count, countOf, date, duration, none, percent } from "./format.js";
+import { bytes, clock, count, countOf, date, duration, none, percent } from "./format.js";
 import { linksCard } from "./links.js";
 import { prefixesCard } from "./prefixes.js";
 import { nodeLabel, paletteOf, ringCard } from "./ring.js";
@@ -30,15 +30,29 @@ function render(overview) {
   ];
 }
 
-function verdict({ severity, headline, summary, advice }) {
+// Behind a balancer, an older node may have answered. It has advice in place of findings, and may lack the headline.
+function verdict({ severity, headline, summary, advice, findings }) {
+  const isListed = (line) => findings?.some(({ text }) => line.toLowerCase() === `${text}.`.toLowerCase());
+  const items = findings?.filter((f, i) => f.text !== findings[i - 1]?.text).map(finding) ?? advice?.map((a) => h("li", null, step(a)));
   return h("section", { class: `verdict ${severity}`, "data-id": "verdict" },
     icon(severity),
     h("div", null,
-      h("h1", null, headline ?? summary[0]), // behind a balancer, an older node may have answered
-      h("p", null, summary.join(" ")),
-      advice?.length > 0 && h("div", { class: "advice" },
+      h("h1", null, headline ?? summary[0]),
+      h("p", null, summary.filter((line) => !isListed(line)).join(" ")),
+      items?.length > 0 && h("div", { class: "advice" },
         h("h2", null, severity === "ok" ? "What you could do" : "What to do"),
-        h("ul", null, advice.map((step) => h("li", null, h("p", null, step.text), step.command && command(step.command)))))));
+        h("ul", null, items))));
+}
+
+function finding({ code, severity, since, text, next_step: next, command: line, further_steps: further = [] }) {
+  const age = since && `since ${Date.now() - new Date(since) < day ? clock(new Date(since)) : date(since)}`;
+  return h("li", { class: "finding", "data-code": code },
+    h("div", { class: "what" }, badge(severity === "notice" ? "info" : severity, code), h("strong", null, text), age && h("span", { class: "muted" }, age)),
+    [{ text: next, command: line }, ...further].map(step));
+}
+
+function step({ text, command: line }) {
+  return h("div", { class: "step" }, h("p", null, text), line && command(line));
 }
 
 function nodesCard({ members, node, partitions }, palette) {

@@ -9,6 +9,8 @@ const broken = {
   down: ["down", "is down"],
   cut: ["cut", "cannot be reached, although it runs"],
   large_packets_lost: ["MTU", "gets no large packets"],
+  slow_link: ["slow", "gets messages late, or not at all"],
+  lookup_failed: ["DNS", "has a name that cannot be resolved"],
   foreign_ca: ["CA", "has a certificate of another CA"],
   expired_certificate: ["expired", "has an expired certificate"],
   bad_certificate: ["TLS", "has a certificate that is refused"],

@@ -204,7 +204,7 @@ func (x Fault_Code) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Fault_Code.Descriptor instead.
 func (Fault_Code) EnumDescriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{33, 0}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{34, 0}
 }
 
 // A Hello is the handshake message. It identifies the sender and the intended receiver.
@@ -690,8 +690,19 @@ type State struct {
 	Pause         int64            `protobuf:"varint,22,opt,name=pause,proto3" json:"pause,omitempty"`
 	RepairIdle    int64            `protobuf:"varint,23,opt,name=repair_idle,json=repairIdle,proto3" json:"repair_idle,omitempty"`
 	Lags          map[uint32]int64 `protobuf:"bytes,24,rep,name=lags,proto3" json:"lags,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // see health.Report.Lags; in nanoseconds
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Delay         int64            `protobuf:"varint,25,opt,name=delay,proto3" json:"delay,omitempty"`
+	NoDescriptors bool             `protobuf:"varint,26,opt,name=no_descriptors,json=noDescriptors,proto3" json:"no_descriptors,omitempty"`
+	DiskError     string           `protobuf:"bytes,27,opt,name=disk_error,json=diskError,proto3" json:"disk_error,omitempty"`
+	// The recent requests of clients; set only while they fail or are slow (health.Requests).
+	Requests       uint64      `protobuf:"varint,28,opt,name=requests,proto3" json:"requests,omitempty"`
+	FailedRequests uint64      `protobuf:"varint,29,opt,name=failed_requests,json=failedRequests,proto3" json:"failed_requests,omitempty"`
+	SlowRequests   uint64      `protobuf:"varint,30,opt,name=slow_requests,json=slowRequests,proto3" json:"slow_requests,omitempty"`
+	RequestMinutes uint32      `protobuf:"varint,31,opt,name=request_minutes,json=requestMinutes,proto3" json:"request_minutes,omitempty"`
+	RequestsPast   bool        `protobuf:"varint,32,opt,name=requests_past,json=requestsPast,proto3" json:"requests_past,omitempty"`
+	Dropouts       []*Dropouts `protobuf:"bytes,33,rep,name=dropouts,proto3" json:"dropouts,omitempty"`
+	KeptDropouts   []*Dropouts `protobuf:"bytes,34,rep,name=kept_dropouts,json=keptDropouts,proto3" json:"kept_dropouts,omitempty"` // what each peer has counted of this node; it gets them back after its restart
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *State) Reset() {
@@ -892,19 +903,167 @@ func (x *State) GetLags() map[uint32]int64 {
 	return nil
 }
 
+func (x *State) GetDelay() int64 {
+	if x != nil {
+		return x.Delay
+	}
+	return 0
+}
+
+func (x *State) GetNoDescriptors() bool {
+	if x != nil {
+		return x.NoDescriptors
+	}
+	return false
+}
+
+func (x *State) GetDiskError() string {
+	if x != nil {
+		return x.DiskError
+	}
+	return ""
+}
+
+func (x *State) GetRequests() uint64 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+func (x *State) GetFailedRequests() uint64 {
+	if x != nil {
+		return x.FailedRequests
+	}
+	return 0
+}
+
+func (x *State) GetSlowRequests() uint64 {
+	if x != nil {
+		return x.SlowRequests
+	}
+	return 0
+}
+
+func (x *State) GetRequestMinutes() uint32 {
+	if x != nil {
+		return x.RequestMinutes
+	}
+	return 0
+}
+
+func (x *State) GetRequestsPast() bool {
+	if x != nil {
+		return x.RequestsPast
+	}
+	return false
+}
+
+func (x *State) GetDropouts() []*Dropouts {
+	if x != nil {
+		return x.Dropouts
+	}
+	return nil
+}
+
+func (x *State) GetKeptDropouts() []*Dropouts {
+	if x != nil {
+		return x.KeptDropouts
+	}
+	return nil
+}
+
+// Dropouts counts the node's sessions with one peer that have broken (health.Dropouts).
+type Dropouts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          uint32                 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	Count         uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Crashes       uint32                 `protobuf:"varint,3,opt,name=crashes,proto3" json:"crashes,omitempty"`
+	FirstAge      int64                  `protobuf:"varint,4,opt,name=first_age,json=firstAge,proto3" json:"first_age,omitempty"` // in nanoseconds; ages need no agreement of clocks
+	LastAge       int64                  `protobuf:"varint,5,opt,name=last_age,json=lastAge,proto3" json:"last_age,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Dropouts) Reset() {
+	*x = Dropouts{}
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Dropouts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Dropouts) ProtoMessage() {}
+
+func (x *Dropouts) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Dropouts.ProtoReflect.Descriptor instead.
+func (*Dropouts) Descriptor() ([]byte, []int) {
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Dropouts) GetNode() uint32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *Dropouts) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Dropouts) GetCrashes() uint32 {
+	if x != nil {
+		return x.Crashes
+	}
+	return 0
+}
+
+func (x *Dropouts) GetFirstAge() int64 {
+	if x != nil {
+		return x.FirstAge
+	}
+	return 0
+}
+
+func (x *Dropouts) GetLastAge() int64 {
+	if x != nil {
+		return x.LastAge
+	}
+	return 0
+}
+
 // A Path describes the node's link to one peer (health.Path).
 type Path struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          uint32                 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	RoundTrip     int64                  `protobuf:"varint,2,opt,name=round_trip,json=roundTrip,proto3" json:"round_trip,omitempty"` // in nanoseconds
 	Obstacle      string                 `protobuf:"bytes,3,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	Starved       string                 `protobuf:"bytes,4,opt,name=starved,proto3" json:"starved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Path) Reset() {
 	*x = Path{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[6]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -916,7 +1075,7 @@ func (x *Path) String() string {
 func (*Path) ProtoMessage() {}
 
 func (x *Path) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[6]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -929,7 +1088,7 @@ func (x *Path) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Path.ProtoReflect.Descriptor instead.
 func (*Path) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{6}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Path) GetNode() uint32 {
@@ -953,6 +1112,13 @@ func (x *Path) GetObstacle() string {
 	return ""
 }
 
+func (x *Path) GetStarved() string {
+	if x != nil {
+		return x.Starved
+	}
+	return ""
+}
+
 // A Step says how long a forwarded operation has waited for something, and for which nodes (timing.Entry).
 type Step struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -965,7 +1131,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[7]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -977,7 +1143,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[7]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -990,7 +1156,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{7}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Step) GetStep() uint32 {
@@ -1021,13 +1187,14 @@ type Beat struct {
 	State         *State                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`     // the server's state; set only in an answer
 	Start         uint64                 `protobuf:"fixed64,3,opt,name=start,proto3" json:"start,omitempty"`   // the server's incarnation number; set only in an answer
 	Padding       []byte                 `protobuf:"bytes,4,opt,name=padding,proto3" json:"padding,omitempty"` // makes the heartbeat a probe for large packets
+	Starved       string                 `protobuf:"bytes,5,opt,name=starved,proto3" json:"starved,omitempty"` // why the caller is late, if it knows (health.Path.Starved); its answers may not get through
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Beat) Reset() {
 	*x = Beat{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[8]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1039,7 +1206,7 @@ func (x *Beat) String() string {
 func (*Beat) ProtoMessage() {}
 
 func (x *Beat) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[8]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1052,7 +1219,7 @@ func (x *Beat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beat.ProtoReflect.Descriptor instead.
 func (*Beat) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{8}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Beat) GetNumber() uint64 {
@@ -1083,6 +1250,13 @@ func (x *Beat) GetPadding() []byte {
 	return nil
 }
 
+func (x *Beat) GetStarved() string {
+	if x != nil {
+		return x.Starved
+	}
+	return ""
+}
+
 // A Batch holds requests, or answers, that are sent together on a Talk stream.
 type Batch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1095,7 +1269,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[9]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1107,7 +1281,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[9]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1120,7 +1294,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{9}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Batch) GetEnvelopes() []*Envelope {
@@ -1177,7 +1351,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[10]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1363,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[10]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1376,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{10}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Envelope) GetId() uint64 {
@@ -1390,7 +1564,7 @@ type Feed struct {
 
 func (x *Feed) Reset() {
 	*x = Feed{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[11]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1402,7 +1576,7 @@ func (x *Feed) String() string {
 func (*Feed) ProtoMessage() {}
 
 func (x *Feed) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[11]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1415,7 +1589,7 @@ func (x *Feed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feed.ProtoReflect.Descriptor instead.
 func (*Feed) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{11}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Feed) GetId() uint64 {
@@ -1481,7 +1655,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[12]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1667,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[12]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1680,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{12}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ScanRequest) GetEpoch() uint64 {
@@ -1570,7 +1744,7 @@ type ScanAnswer struct {
 
 func (x *ScanAnswer) Reset() {
 	*x = ScanAnswer{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[13]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1756,7 @@ func (x *ScanAnswer) String() string {
 func (*ScanAnswer) ProtoMessage() {}
 
 func (x *ScanAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[13]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1769,7 @@ func (x *ScanAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanAnswer.ProtoReflect.Descriptor instead.
 func (*ScanAnswer) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{13}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ScanAnswer) GetEpoch() uint64 {
@@ -1726,7 +1900,7 @@ type Inquiry struct {
 
 func (x *Inquiry) Reset() {
 	*x = Inquiry{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[14]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +1912,7 @@ func (x *Inquiry) String() string {
 func (*Inquiry) ProtoMessage() {}
 
 func (x *Inquiry) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[14]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +1925,7 @@ func (x *Inquiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inquiry.ProtoReflect.Descriptor instead.
 func (*Inquiry) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{14}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Inquiry) GetEpoch() uint64 {
@@ -1796,7 +1970,7 @@ type Digests struct {
 
 func (x *Digests) Reset() {
 	*x = Digests{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[15]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1982,7 @@ func (x *Digests) String() string {
 func (*Digests) ProtoMessage() {}
 
 func (x *Digests) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[15]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1995,7 @@ func (x *Digests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Digests.ProtoReflect.Descriptor instead.
 func (*Digests) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{15}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Digests) GetEpoch() uint64 {
@@ -1900,7 +2074,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[16]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +2086,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[16]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2099,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{16}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Move) GetPartition() uint32 {
@@ -1971,7 +2145,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[17]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1983,7 +2157,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[17]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1996,7 +2170,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{17}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Listing) GetEpoch() uint64 {
@@ -2050,7 +2224,7 @@ type Entries struct {
 
 func (x *Entries) Reset() {
 	*x = Entries{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[18]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2236,7 @@ func (x *Entries) String() string {
 func (*Entries) ProtoMessage() {}
 
 func (x *Entries) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[18]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2249,7 @@ func (x *Entries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entries.ProtoReflect.Descriptor instead.
 func (*Entries) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{18}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Entries) GetEpoch() uint64 {
@@ -2128,7 +2302,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[19]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2140,7 +2314,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[19]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2153,7 +2327,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{19}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Entry) GetKey() []byte {
@@ -2211,7 +2385,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[20]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2223,7 +2397,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[20]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2236,7 +2410,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{20}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Record) GetFields() []byte {
@@ -2291,7 +2465,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[21]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2477,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[21]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2490,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{21}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Ask) GetEpoch() uint64 {
@@ -2402,7 +2576,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[22]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2588,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[22]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2601,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{22}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Answer) GetReply() uint32 {
@@ -2515,7 +2689,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[23]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2701,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[23]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2714,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{23}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Order) GetStart() uint64 {
@@ -2611,7 +2785,7 @@ type Tags struct {
 
 func (x *Tags) Reset() {
 	*x = Tags{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[24]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2797,7 @@ func (x *Tags) String() string {
 func (*Tags) ProtoMessage() {}
 
 func (x *Tags) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[24]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2810,7 @@ func (x *Tags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tags.ProtoReflect.Descriptor instead.
 func (*Tags) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{24}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Tags) GetAny() bool {
@@ -2678,7 +2852,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[25]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2864,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[25]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2877,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{25}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Report) GetVersionTime() uint64 {
@@ -2782,7 +2956,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[26]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +2968,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[26]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +2981,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{26}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Copy) GetRecord() *Record {
@@ -2838,7 +3012,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[27]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +3024,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[27]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +3037,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{27}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Value) GetLength() int64 {
@@ -2913,7 +3087,7 @@ type Upload struct {
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[28]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2925,7 +3099,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[28]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2938,7 +3112,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{28}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Upload) GetStaging() *Staging {
@@ -2977,7 +3151,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[29]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2989,7 +3163,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[29]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3002,7 +3176,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{29}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Staging) GetTime() uint64 {
@@ -3060,7 +3234,7 @@ type Staged struct {
 
 func (x *Staged) Reset() {
 	*x = Staged{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[30]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3072,7 +3246,7 @@ func (x *Staged) String() string {
 func (*Staged) ProtoMessage() {}
 
 func (x *Staged) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[30]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3085,7 +3259,7 @@ func (x *Staged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staged.ProtoReflect.Descriptor instead.
 func (*Staged) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{30}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Staged) GetValue() *Value {
@@ -3128,7 +3302,7 @@ type Wanted struct {
 
 func (x *Wanted) Reset() {
 	*x = Wanted{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[31]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3140,7 +3314,7 @@ func (x *Wanted) String() string {
 func (*Wanted) ProtoMessage() {}
 
 func (x *Wanted) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[31]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3153,7 +3327,7 @@ func (x *Wanted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wanted.ProtoReflect.Descriptor instead.
 func (*Wanted) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{31}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Wanted) GetKey() []byte {
@@ -3219,7 +3393,7 @@ type Given struct {
 
 func (x *Given) Reset() {
 	*x = Given{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[32]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3231,7 +3405,7 @@ func (x *Given) String() string {
 func (*Given) ProtoMessage() {}
 
 func (x *Given) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[32]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3244,7 +3418,7 @@ func (x *Given) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Given.ProtoReflect.Descriptor instead.
 func (*Given) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{32}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Given) GetCopy() *Copy {
@@ -3292,7 +3466,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[33]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3304,7 +3478,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[33]
+	mi := &file_internal_cluster_peer_wire_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3317,7 +3491,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{33}
+	return file_internal_cluster_peer_wire_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Fault) GetCode() Fault_Code {
@@ -3419,7 +3593,7 @@ const file_internal_cluster_peer_wire_peer_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\funix_seconds\x18\x06 \x01(\x03R\vunixSeconds\x12\x14\n" +
-	"\x05began\x18\a \x01(\x06R\x05began\"\xd5\x05\n" +
+	"\x05began\x18\a \x01(\x06R\x05began\"\xe4\b\n" +
 	"\x05State\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -3450,24 +3624,43 @@ const file_internal_cluster_peer_wire_peer_proto_rawDesc = "" +
 	"\x05pause\x18\x16 \x01(\x03R\x05pause\x12\x1f\n" +
 	"\vrepair_idle\x18\x17 \x01(\x03R\n" +
 	"repairIdle\x126\n" +
-	"\x04lags\x18\x18 \x03(\v2\".estorajed.peer.v1.State.LagsEntryR\x04lags\x1a7\n" +
+	"\x04lags\x18\x18 \x03(\v2\".estorajed.peer.v1.State.LagsEntryR\x04lags\x12\x14\n" +
+	"\x05delay\x18\x19 \x01(\x03R\x05delay\x12%\n" +
+	"\x0eno_descriptors\x18\x1a \x01(\bR\rnoDescriptors\x12\x1d\n" +
+	"\n" +
+	"disk_error\x18\x1b \x01(\tR\tdiskError\x12\x1a\n" +
+	"\brequests\x18\x1c \x01(\x04R\brequests\x12'\n" +
+	"\x0ffailed_requests\x18\x1d \x01(\x04R\x0efailedRequests\x12#\n" +
+	"\rslow_requests\x18\x1e \x01(\x04R\fslowRequests\x12'\n" +
+	"\x0frequest_minutes\x18\x1f \x01(\rR\x0erequestMinutes\x12#\n" +
+	"\rrequests_past\x18  \x01(\bR\frequestsPast\x127\n" +
+	"\bdropouts\x18! \x03(\v2\x1b.estorajed.peer.v1.DropoutsR\bdropouts\x12@\n" +
+	"\rkept_dropouts\x18\" \x03(\v2\x1b.estorajed.peer.v1.DropoutsR\fkeptDropouts\x1a7\n" +
 	"\tLagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"U\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x86\x01\n" +
+	"\bDropouts\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\rR\x04node\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x12\x18\n" +
+	"\acrashes\x18\x03 \x01(\rR\acrashes\x12\x1b\n" +
+	"\tfirst_age\x18\x04 \x01(\x03R\bfirstAge\x12\x19\n" +
+	"\blast_age\x18\x05 \x01(\x03R\alastAge\"o\n" +
 	"\x04Path\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\rR\x04node\x12\x1d\n" +
 	"\n" +
 	"round_trip\x18\x02 \x01(\x03R\troundTrip\x12\x1a\n" +
-	"\bobstacle\x18\x03 \x01(\tR\bobstacle\"D\n" +
+	"\bobstacle\x18\x03 \x01(\tR\bobstacle\x12\x18\n" +
+	"\astarved\x18\x04 \x01(\tR\astarved\"D\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\rR\x04step\x12\x12\n" +
 	"\x04took\x18\x02 \x01(\x03R\x04took\x12\x14\n" +
-	"\x05nodes\x18\x03 \x03(\rR\x05nodes\"~\n" +
+	"\x05nodes\x18\x03 \x03(\rR\x05nodes\"\x98\x01\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.estorajed.peer.v1.StateR\x05state\x12\x14\n" +
 	"\x05start\x18\x03 \x01(\x06R\x05start\x12\x18\n" +
-	"\apadding\x18\x04 \x01(\fR\apadding\"p\n" +
+	"\apadding\x18\x04 \x01(\fR\apadding\x12\x18\n" +
+	"\astarved\x18\x05 \x01(\tR\astarved\"p\n" +
 	"\x05Batch\x129\n" +
 	"\tenvelopes\x18\x01 \x03(\v2\x1b.estorajed.peer.v1.EnvelopeR\tenvelopes\x12\x18\n" +
 	"\aclosing\x18\x02 \x01(\bR\aclosing\x12\x12\n" +
@@ -3745,7 +3938,7 @@ func file_internal_cluster_peer_wire_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_cluster_peer_wire_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_cluster_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_internal_cluster_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_internal_cluster_peer_wire_peer_proto_goTypes = []any{
 	(Kind)(0),           // 0: estorajed.peer.v1.Kind
 	(Fault_Code)(0),     // 1: estorajed.peer.v1.Fault.Code
@@ -3755,91 +3948,94 @@ var file_internal_cluster_peer_wire_peer_proto_goTypes = []any{
 	(*Memory)(nil),      // 5: estorajed.peer.v1.Memory
 	(*Heard)(nil),       // 6: estorajed.peer.v1.Heard
 	(*State)(nil),       // 7: estorajed.peer.v1.State
-	(*Path)(nil),        // 8: estorajed.peer.v1.Path
-	(*Step)(nil),        // 9: estorajed.peer.v1.Step
-	(*Beat)(nil),        // 10: estorajed.peer.v1.Beat
-	(*Batch)(nil),       // 11: estorajed.peer.v1.Batch
-	(*Envelope)(nil),    // 12: estorajed.peer.v1.Envelope
-	(*Feed)(nil),        // 13: estorajed.peer.v1.Feed
-	(*ScanRequest)(nil), // 14: estorajed.peer.v1.ScanRequest
-	(*ScanAnswer)(nil),  // 15: estorajed.peer.v1.ScanAnswer
-	(*Inquiry)(nil),     // 16: estorajed.peer.v1.Inquiry
-	(*Digests)(nil),     // 17: estorajed.peer.v1.Digests
-	(*Move)(nil),        // 18: estorajed.peer.v1.Move
-	(*Listing)(nil),     // 19: estorajed.peer.v1.Listing
-	(*Entries)(nil),     // 20: estorajed.peer.v1.Entries
-	(*Entry)(nil),       // 21: estorajed.peer.v1.Entry
-	(*Record)(nil),      // 22: estorajed.peer.v1.Record
-	(*Ask)(nil),         // 23: estorajed.peer.v1.Ask
-	(*Answer)(nil),      // 24: estorajed.peer.v1.Answer
-	(*Order)(nil),       // 25: estorajed.peer.v1.Order
-	(*Tags)(nil),        // 26: estorajed.peer.v1.Tags
-	(*Report)(nil),      // 27: estorajed.peer.v1.Report
-	(*Copy)(nil),        // 28: estorajed.peer.v1.Copy
-	(*Value)(nil),       // 29: estorajed.peer.v1.Value
-	(*Upload)(nil),      // 30: estorajed.peer.v1.Upload
-	(*Staging)(nil),     // 31: estorajed.peer.v1.Staging
-	(*Staged)(nil),      // 32: estorajed.peer.v1.Staged
-	(*Wanted)(nil),      // 33: estorajed.peer.v1.Wanted
-	(*Given)(nil),       // 34: estorajed.peer.v1.Given
-	(*Fault)(nil),       // 35: estorajed.peer.v1.Fault
-	nil,                 // 36: estorajed.peer.v1.State.LagsEntry
+	(*Dropouts)(nil),    // 8: estorajed.peer.v1.Dropouts
+	(*Path)(nil),        // 9: estorajed.peer.v1.Path
+	(*Step)(nil),        // 10: estorajed.peer.v1.Step
+	(*Beat)(nil),        // 11: estorajed.peer.v1.Beat
+	(*Batch)(nil),       // 12: estorajed.peer.v1.Batch
+	(*Envelope)(nil),    // 13: estorajed.peer.v1.Envelope
+	(*Feed)(nil),        // 14: estorajed.peer.v1.Feed
+	(*ScanRequest)(nil), // 15: estorajed.peer.v1.ScanRequest
+	(*ScanAnswer)(nil),  // 16: estorajed.peer.v1.ScanAnswer
+	(*Inquiry)(nil),     // 17: estorajed.peer.v1.Inquiry
+	(*Digests)(nil),     // 18: estorajed.peer.v1.Digests
+	(*Move)(nil),        // 19: estorajed.peer.v1.Move
+	(*Listing)(nil),     // 20: estorajed.peer.v1.Listing
+	(*Entries)(nil),     // 21: estorajed.peer.v1.Entries
+	(*Entry)(nil),       // 22: estorajed.peer.v1.Entry
+	(*Record)(nil),      // 23: estorajed.peer.v1.Record
+	(*Ask)(nil),         // 24: estorajed.peer.v1.Ask
+	(*Answer)(nil),      // 25: estorajed.peer.v1.Answer
+	(*Order)(nil),       // 26: estorajed.peer.v1.Order
+	(*Tags)(nil),        // 27: estorajed.peer.v1.Tags
+	(*Report)(nil),      // 28: estorajed.peer.v1.Report
+	(*Copy)(nil),        // 29: estorajed.peer.v1.Copy
+	(*Value)(nil),       // 30: estorajed.peer.v1.Value
+	(*Upload)(nil),      // 31: estorajed.peer.v1.Upload
+	(*Staging)(nil),     // 32: estorajed.peer.v1.Staging
+	(*Staged)(nil),      // 33: estorajed.peer.v1.Staged
+	(*Wanted)(nil),      // 34: estorajed.peer.v1.Wanted
+	(*Given)(nil),       // 35: estorajed.peer.v1.Given
+	(*Fault)(nil),       // 36: estorajed.peer.v1.Fault
+	nil,                 // 37: estorajed.peer.v1.State.LagsEntry
 }
 var file_internal_cluster_peer_wire_peer_proto_depIdxs = []int32{
 	7,  // 0: estorajed.peer.v1.Hello.state:type_name -> estorajed.peer.v1.State
 	3,  // 1: estorajed.peer.v1.Hello.past:type_name -> estorajed.peer.v1.Past
 	6,  // 2: estorajed.peer.v1.Hello.known:type_name -> estorajed.peer.v1.Heard
 	6,  // 3: estorajed.peer.v1.Memory.nodes:type_name -> estorajed.peer.v1.Heard
-	8,  // 4: estorajed.peer.v1.State.paths:type_name -> estorajed.peer.v1.Path
-	36, // 5: estorajed.peer.v1.State.lags:type_name -> estorajed.peer.v1.State.LagsEntry
-	7,  // 6: estorajed.peer.v1.Beat.state:type_name -> estorajed.peer.v1.State
-	12, // 7: estorajed.peer.v1.Batch.envelopes:type_name -> estorajed.peer.v1.Envelope
-	0,  // 8: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
-	23, // 9: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
-	25, // 10: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
-	29, // 11: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
-	24, // 12: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
-	28, // 13: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
-	27, // 14: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
-	35, // 15: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
-	16, // 16: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
-	17, // 17: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
-	19, // 18: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
-	20, // 19: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
-	14, // 20: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
-	15, // 21: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
-	13, // 22: estorajed.peer.v1.Envelope.feed:type_name -> estorajed.peer.v1.Feed
-	9,  // 23: estorajed.peer.v1.Envelope.steps:type_name -> estorajed.peer.v1.Step
-	18, // 24: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
-	21, // 25: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
-	22, // 26: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
-	22, // 27: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
-	26, // 28: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
-	26, // 29: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
-	35, // 30: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
-	22, // 31: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
-	31, // 32: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
-	29, // 33: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
-	35, // 34: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
-	28, // 35: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
-	35, // 36: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
-	1,  // 37: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
-	35, // 38: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
-	11, // 39: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
-	10, // 40: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
-	30, // 41: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
-	33, // 42: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
-	4,  // 43: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
-	11, // 44: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
-	10, // 45: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
-	32, // 46: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
-	34, // 47: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
-	5,  // 48: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
-	44, // [44:49] is the sub-list for method output_type
-	39, // [39:44] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	9,  // 4: estorajed.peer.v1.State.paths:type_name -> estorajed.peer.v1.Path
+	37, // 5: estorajed.peer.v1.State.lags:type_name -> estorajed.peer.v1.State.LagsEntry
+	8,  // 6: estorajed.peer.v1.State.dropouts:type_name -> estorajed.peer.v1.Dropouts
+	8,  // 7: estorajed.peer.v1.State.kept_dropouts:type_name -> estorajed.peer.v1.Dropouts
+	7,  // 8: estorajed.peer.v1.Beat.state:type_name -> estorajed.peer.v1.State
+	13, // 9: estorajed.peer.v1.Batch.envelopes:type_name -> estorajed.peer.v1.Envelope
+	0,  // 10: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
+	24, // 11: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
+	26, // 12: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
+	30, // 13: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
+	25, // 14: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
+	29, // 15: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
+	28, // 16: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
+	36, // 17: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
+	17, // 18: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
+	18, // 19: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
+	20, // 20: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
+	21, // 21: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
+	15, // 22: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
+	16, // 23: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
+	14, // 24: estorajed.peer.v1.Envelope.feed:type_name -> estorajed.peer.v1.Feed
+	10, // 25: estorajed.peer.v1.Envelope.steps:type_name -> estorajed.peer.v1.Step
+	19, // 26: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
+	22, // 27: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
+	23, // 28: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
+	23, // 29: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
+	27, // 30: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
+	27, // 31: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
+	36, // 32: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
+	23, // 33: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
+	32, // 34: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
+	30, // 35: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
+	36, // 36: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
+	29, // 37: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
+	36, // 38: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
+	1,  // 39: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
+	36, // 40: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
+	12, // 41: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
+	11, // 42: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
+	31, // 43: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
+	34, // 44: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
+	4,  // 45: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
+	12, // 46: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
+	11, // 47: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
+	33, // 48: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
+	35, // 49: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
+	5,  // 50: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
+	46, // [46:51] is the sub-list for method output_type
+	41, // [41:46] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_internal_cluster_peer_wire_peer_proto_init() }
@@ -3847,15 +4043,15 @@ func file_internal_cluster_peer_wire_peer_proto_init() {
 	if File_internal_cluster_peer_wire_peer_proto != nil {
 		return
 	}
-	file_internal_cluster_peer_wire_peer_proto_msgTypes[20].OneofWrappers = []any{}
-	file_internal_cluster_peer_wire_peer_proto_msgTypes[27].OneofWrappers = []any{}
+	file_internal_cluster_peer_wire_peer_proto_msgTypes[21].OneofWrappers = []any{}
+	file_internal_cluster_peer_wire_peer_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_cluster_peer_wire_peer_proto_rawDesc), len(file_internal_cluster_peer_wire_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
