@@ -103,10 +103,10 @@ groups:
               sum by (job, instance) (estorajed_ring_impaired_partitions{state=~"unavailable|read_only"}) == 0
                 and on (job, instance) estorajed_ready == 0
             )
-      # The value is 1 if a node is not ready or cannot serve some keys, while another node serves them all.
+      # The value is 1 if a node fails the strict probe or cannot serve some keys, while another node serves them all.
       - record: estorajed:node_left_out:bool
         expr: |
-          max by (job, instance) (estorajed_ready == 0 or estorajed:unavailable_keys:ratio > 0) >= bool 0
+          max by (job, instance) (estorajed_ready == 0 or estorajed_strict_ready == 0 or estorajed:unavailable_keys:ratio > 0) >= bool 0
             and on (job) min by (job) (estorajed:unavailable_keys:ratio) == 0
             or 0 * max by (job, instance) (estorajed_ready)
       # The same, if it has lasted for a minute. It then holds until the node's errors have left the rates of 5 minutes.
@@ -313,7 +313,13 @@ groups:
             {{- else if eq $labels.cause "slow_disk" }}The disk of {{ $labels.instance }} takes 300 ms or more for each sync
             {{- else if eq $labels.cause "pauses" }}{{ $labels.instance }} keeps standing still
             {{- else if eq $labels.cause "unhealthy_voter" }}The etcd of {{ $labels.instance }} is not healthy
-            {{- else }}The repair of {{ $labels.instance }} makes no progress{{ end }}. Nodes that say so: {{ $value }}.
+            {{- else if eq $labels.cause "repair_stalled" }}The repair of {{ $labels.instance }} makes no progress
+            {{- else if eq $labels.cause "cpu_shortage" }}{{ $labels.instance }} is short of processor time
+            {{- else if eq $labels.cause "no_descriptors" }}{{ $labels.instance }} has run out of file descriptors
+            {{- else if eq $labels.cause "lookup_failed" }}Lookups of names fail between {{ $labels.instance }} and {{ $labels.peers }}
+            {{- else if eq $labels.cause "slow_link" }}Messages between {{ $labels.instance }} and {{ $labels.peers }} are late or lost
+            {{- else if eq $labels.cause "unsteady" }}{{ $labels.instance }} keeps dropping out{{ with $labels.peers }} for {{ . }}{{ end }}
+            {{- else }}{{ $labels.instance }} has the fault {{ $labels.cause }}{{ end }}. Nodes that say so: {{ $value }}.
           description: 'Stop no other node. The command ''estorajed status'' and the runbook have the next step.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednodehalfbroken
           dashboard: '/d/estorajed-cluster?viewPanel=13&var-job={{ $labels.job | urlquery }}'

@@ -566,6 +566,33 @@ tests:
           - {labels: 'ALERTS{alertname="EstorajedErrorsHigh",alertstate="firing",job="estorajed",severity="page"}', value: 1}
           - {labels: 'ALERTS{alertname="EstorajedErrorsAboveTarget",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
 
+  - name: "The links of one node flap, and nginx keeps trying it. Later a second node is unsteady too."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="unavailable"}', values: '0x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_3"}', values: '1x40'}
+      - {series: 'estorajed_strict_ready{job="estorajed",instance="node_3"}', values: '0x19 1x20'}
+      - {series: 'estorajed_fault{job="estorajed",instance="node_1",node="node_3",cause="unsteady"}', values: '1x40'}
+      - {series: 'estorajed_fault{job="estorajed",instance="node_1",node="node_2",cause="unsteady"}', values: '_x20 1x20'}
+      - {series: 'estorajed_http_requests_total{job="estorajed",instance="node_1",route="/{key}",method="GET",code="200"}', values: '0+600x40'}
+      - {series: 'estorajed_http_requests_total{job="estorajed",instance="node_1",route="/{key}",method="GET",code="503"}', values: '0x40'}
+      - {series: 'estorajed_http_requests_total{job="estorajed",instance="node_3",route="/{key}",method="GET",code="503"}', values: '0+60x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedNodeHalfBroken",alertstate="firing",cause="unsteady",instance="node_3",job="estorajed",node="node_3",severity="ticket"}', value: 1}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 35m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedNodeHalfBroken",alertstate="firing",cause="unsteady",instance="node_2",job="estorajed",node="node_2",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedNodeHalfBroken",alertstate="firing",cause="unsteady",instance="node_3",job="estorajed",node="node_3",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedErrorsAboveTarget",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedErrorsHigh",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+
   - name: "Reads time out at a node that is cut off. Later that node is starved, and keeps its share of the requests."
     interval: 1m
     input_series:
