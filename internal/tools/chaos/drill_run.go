@@ -114,6 +114,7 @@ func (r *drillRun) runUnderLoad(ctx context.Context, n int, length time.Duration
 	defer func() { r.to = time.Now() }()
 	tasks.Go(func() { r.watchOverview(taskCtx) })
 	tasks.Go(func() { r.watchDisk(taskCtx) })
+	tasks.Go(func() { r.watchDelays(taskCtx) })
 	if !r.drill.isHarmless() {
 		return r.keepFaulty(ctx, length)
 	}

@@ -12,18 +12,20 @@ const (
 	patience    = 30 * time.Second // by then a verdict must tell of failing requests, and name the node
 	feltRequest = time.Second      // clients feel a request that takes longer
 	slowSync    = 300 * time.Millisecond
+	busyDelay   = 5 * time.Millisecond // a node has more threads to wake than this process
 )
 
 // A drillRecord is all that was observed in a drill.
 type drillRecord struct {
-	drill       drill
-	from, to    time.Time
-	sent        []harness.Request // in the order of their ends
-	before      look              // just before the drill
-	looks       []look
-	unanswered  int           // looks that failed
-	slowestSync time.Duration // of the disk that all nodes share
-	unfinished  error         // why a harmless operation did not finish
+	drill        drill
+	from, to     time.Time
+	sent         []harness.Request // in the order of their ends
+	before       look              // just before the drill
+	looks        []look
+	unanswered   int           // looks that failed
+	slowestSync  time.Duration // of the disk that all nodes share
+	longestDelay time.Duration // for which this process has waited for a processor
+	unfinished   error         // why a harmless operation did not finish
 }
 
 // A score has the figures of one drill.
@@ -122,10 +124,12 @@ func (r drillRecord) rule(f finding) (_ ruling, known bool) {
 		return ruling{isWarning: d.isHarmless()}, true
 	case "node_down", "unsteady":
 		return ruling{isFalse: !d.isHarmless() && !d.isNamedBy(f), isWarning: d.isHarmless() && f.Code == "unsteady"}, true
+	case "etcd_trouble": // true of a node that cannot reach the others
+		injected = d.kind == cutDrill || d.kind == lossDrill || d.kind == mtuDrill
 	case "cut":
 		injected = d.kind == cutDrill
-	case "packet_loss":
-		injected = d.kind == lossDrill || d.kind == cutDrill && d.period > 0
+	case "slow_link":
+		injected = d.kind == lossDrill || d.kind == mtuDrill || d.kind == cutDrill && d.period > 0
 	case "large_packets_lost":
 		injected = d.kind == mtuDrill
 	case "slow_disk":
@@ -133,14 +137,14 @@ func (r drillRecord) rule(f finding) (_ ruling, known bool) {
 	case "pauses", "cpu_shortage":
 		injected = d.kind == cpuDrill || d.kind == pauseDrill
 	case "no_descriptors", "lookup_failed", "foreign_ca", "expired_certificate", "bad_certificate", "unhealthy_voter", "repair_stalled",
-		"disk_failed", "disk_hung", "disk_full", "clock_ahead", "etcd_no_quorum", "etcd_failed":
+		"disk_failed", "disk_hung", "disk_full", "clock_ahead", "etcd_failed":
 	default:
 		return ruling{}, false
 	}
 	switch {
 	case injected && d.touches(f.Node):
 		return ruling{}, true
-	case f.Code == "cpu_shortage", f.Code == "slow_disk" && r.slowestSync >= slowSync: // the machine is shared
+	case f.Code == "cpu_shortage" && r.longestDelay >= busyDelay, f.Code == "slow_disk" && r.slowestSync >= slowSync: // the machine is shared
 		return ruling{isApart: true}, true
 	case injected && f.Node == "": // vague, but it blames nobody
 		return ruling{}, true

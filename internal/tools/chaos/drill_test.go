@@ -52,7 +52,7 @@ func TestDrillsVaryWithinTheirBounds(t *testing.T) {
 func TestFindingsAreRuledByWhatTheDrillDid(t *testing.T) {
 	at1 := func(kind drillKind) drillRecord { return drillRecord{drill: drill{kind: kind, nodes: []int{0}}} }
 	link, flapping, slowMachine := at1(cutDrill), at1(cutDrill), at1(crashDrill)
-	link.drill.nodes, flapping.drill.period, slowMachine.slowestSync = []int{0, 1}, minPeriod, time.Second
+	link.drill.nodes, flapping.drill.period, slowMachine.slowestSync, slowMachine.longestDelay = []int{0, 1}, minPeriod, time.Second, busyDelay
 	for _, tc := range []struct {
 		name   string
 		record drillRecord
@@ -65,14 +65,14 @@ func TestFindingsAreRuledByWhatTheDrillDid(t *testing.T) {
 		{"either end of a link may be blamed", link, finding{Code: "cut", Node: "node_2"}, "", true},
 		{"a peer names a link", link, finding{Code: "unsteady", Node: "node_3", Peers: []string{"node_2"}}, "", true},
 		{"loss is no MTU fault", at1(lossDrill), finding{Code: "large_packets_lost", Node: "node_1"}, "FALSE", true},
-		{"a steady cut is no loss", at1(cutDrill), finding{Code: "packet_loss", Node: "node_1"}, "FALSE", true},
-		{"a flapping cut is loss", flapping, finding{Code: "packet_loss", Node: "node_1"}, "", true},
+		{"a steady cut is no loss", at1(cutDrill), finding{Code: "slow_link", Node: "node_1"}, "FALSE", true},
+		{"a flapping cut is loss", flapping, finding{Code: "slow_link", Node: "node_1"}, "", true},
 		{"a quota causes pauses", at1(cpuDrill), finding{Code: "pauses", Node: "node_1"}, "", true},
-		{"any node may lack CPU", at1(cpuDrill), finding{Code: "cpu_shortage", Node: "node_2"}, "apart", false},
-		{"a lack of CPU is no warning", at1(importDrill), finding{Code: "cpu_shortage"}, "apart", false},
+		{"an idle machine has CPU", at1(cpuDrill), finding{Code: "cpu_shortage", Node: "node_2"}, "FALSE", false},
+		{"a busy one may not", slowMachine, finding{Code: "cpu_shortage", Node: "node_2"}, "apart", false},
 		{"a fast disk is not slow", at1(crashDrill), finding{Code: "slow_disk", Node: "node_2"}, "FALSE", false},
 		{"the shared disk may be slow", slowMachine, finding{Code: "slow_disk", Node: "node_2"}, "apart", false},
-		{"no drill breaks etcd", at1(crashDrill), finding{Code: "etcd_no_quorum"}, "FALSE", false},
+		{"no drill breaks etcd", at1(crashDrill), finding{Code: "etcd_failed"}, "FALSE", false},
 		{"a symptom may be anywhere", at1(crashDrill), finding{Code: "requests_slow", Node: "node_2"}, "", false},
 		{"an untouched node is not down", at1(crashDrill), finding{Code: "node_down", Node: "node_2"}, "FALSE", false},
 		{"a restart takes nodes down", at1(restartDrill), finding{Code: "node_down", Node: "node_2"}, "", false},

@@ -97,3 +97,15 @@ func (r *drillRun) watchDisk(ctx context.Context) {
 		}
 	}
 }
+
+// watchDelays measures how late this process wakes up, averaged over two seconds as a node does it.
+func (r *drillRun) watchDelays(ctx context.Context) {
+	const naps, nap = 20, 100 * time.Millisecond
+	for ctx.Err() == nil {
+		began := time.Now()
+		for range naps {
+			_ = sleep.For(ctx, nap) // the loop ends with ctx
+		}
+		r.longestDelay = max(r.longestDelay, time.Since(began)/naps-nap)
+	}
+}
