@@ -95,7 +95,7 @@ func Kinds() []Kind {
 			Step: "Check the network between ENDS: its routes, its packet loss, and its firewalls for the peer port.",
 		},
 		{
-			Cause: SlowLink, byTimeout: true, recurs: true, Meaning: "probes of 16 KiB take over a second, whatever the size of their packets",
+			Cause: SlowLink, byTimeout: true, recurs: true, Meaning: "probes of 16 KiB take over a second, and perhaps connections fail",
 			text: "messages between ENDS are late or lost",
 			Step: "Check the network between ENDS for packet loss and congestion, for example with 'ping'.",
 		},

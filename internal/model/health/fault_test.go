@@ -118,6 +118,7 @@ func TestFaultsAreNamed(t *testing.T) {
 		{"but not a certificate", with(broken(ExpiredCertificate, "13 23"), func(n *network) { n.reports = map[ring.NodeID]Report{1: {NoDescriptors: true}} }), []ring.NodeID{1}, "n1 has run out of file descriptors. n3 has a certificate that has expired, or is not valid yet", nil, 0},
 		{"a starved judge blames no voter", with(third(Report{Delay: 45 * time.Millisecond}), func(n *network) { n.voters = "-++" }), []ring.NodeID{3}, short, nil, 0},
 		{"late probes name no MTU", broken(SlowLink, "13 23"), []ring.NodeID{1, 2, 3}, "messages between n3 and each of n1 and n2 are late or lost", []ring.NodeID{3}, 0},
+		{"and no cut", with(broken(Cut, "32"), func(n *network) { n.reports = third(Report{Lossy: []ring.NodeID{1}}).reports }), []ring.NodeID{1}, "messages between n2 and n3 are late or lost", []ring.NodeID{2, 3}, 0},
 		{"a failed lookup explains a cut", broken(LookupFailed, "31 32"), []ring.NodeID{1, 2, 3}, "n3 cannot look up n1 and n2", []ring.NodeID{3}, 0},
 		{"a name is gone", broken(LookupFailed, "13 23"), []ring.NodeID{1, 2, 3}, "n1 and n2 cannot look up n3", []ring.NodeID{3}, 0},
 		{"one voter", network{voters: "++-"}, []ring.NodeID{1}, "n3's etcd is not healthy", []ring.NodeID{3}, 0},

@@ -28,7 +28,7 @@ func (c Cluster) symptoms(voters []Voter) map[Symptom]time.Duration {
 	for node, r := range c.Reports {
 		for _, peer := range r.Unreachable {
 			if allReached = false; running[peer] {
-				seen[Symptom{Cut, node, peer}] = 0
+				seen[c.ofLink(Cut, node, peer)] = 0
 			}
 		}
 		for _, p := range r.Paths {
@@ -36,7 +36,7 @@ func (c Cluster) symptoms(voters []Voter) map[Symptom]time.Duration {
 				seen[Symptom{Cause: p.Starved, Node: p.Node}] = 0
 			}
 			if p.Obstacle != "" && running[p.Node] {
-				seen[Symptom{p.Obstacle, node, p.Node}] = 0
+				seen[c.ofLink(p.Obstacle, node, p.Node)] = 0
 			}
 		}
 	}
@@ -60,6 +60,17 @@ func (c Cluster) symptoms(voters []Voter) map[Symptom]time.Duration {
 		}
 	}
 	return seen
+}
+
+// ofLink returns the symptom of a link. If either end loses large messages, a failure to connect proves no cut.
+func (c Cluster) ofLink(cause Cause, from, to ring.NodeID) Symptom {
+	for node, r := range c.Reports {
+		isEnd := node == from || node == to
+		if cause == Cut && (isEnd && len(r.Lossy) > 0 || slices.Contains(r.Lossy, from) || slices.Contains(r.Lossy, to)) {
+			cause = SlowLink
+		}
+	}
+	return Symptom{cause, from, to}
 }
 
 // Starved returns why the node is late in all that it does, or "".
