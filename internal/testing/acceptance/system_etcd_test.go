@@ -86,7 +86,7 @@ func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 	}
 	poll.UntilTrue(t, logTimeout, "the recovery is logged", func() bool { return strings.Contains(d.Log()[logOffset:], "etcd runs again") })
 	text := d.Log()[logOffset:]
-	for line, want := range map[string]int{"this node's etcd does not run": 1, "this node's etcd runs again": 1} {
+	for line, want := range map[string]int{"this node's etcd does not run; keys are served": 1, "this node's etcd runs again": 1} {
 		if got := strings.Count(text, line); got != want {
 			t.Errorf("the log has %d occurrences of %q, want %d", got, line, want)
 		}
