@@ -76,6 +76,9 @@ func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler fun
 			if ok && discard != nil {
 				discard(a)
 			}
+			if _, hasDeadline := ctx.Deadline(); hasDeadline { // a call without one hangs, and fails the run
+				s.breakUnless(callerDone)
+			}
 		})
 	}
 	select {

@@ -18,6 +18,9 @@ const (
 	downAfter         = peer.DownAfter // a node that is silent for this long counts as down
 )
 
+// lossTimeout is longer than the limits of ordinary calls, so that lost messages put those limits to the test.
+const lossTimeout = time.Minute
+
 var (
 	errDown = fmt.Errorf("%w: it is down", register.ErrUnreachable)
 	errLost = errors.New("the connection was lost")
@@ -123,6 +126,17 @@ func (s *session) transmit(path *netPath, lossEvent string) bool {
 		return false
 	}
 	return true
+}
+
+// breakUnless ends the session if a caller still waits for a lost message after lossTimeout. A real connection delivers
+// a message or breaks. Calls with a long value rely on that, as their own limit is many minutes.
+func (s *session) breakUnless(callerDone <-chan struct{}) {
+	select {
+	case <-time.After(lossTimeout):
+		s.dropSession(s)
+	case <-callerDone:
+	case <-s.ctx.Done():
+	}
 }
 
 // transmitChunk simulates the network delay for one chunk of a stream. The chunk is never lost, but waits while the
