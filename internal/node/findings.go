@@ -79,6 +79,6 @@ func (n *Node) sources(own apitypes.Status) overview.Sources {
 // statusWithin answers /_cluster_status. The findings are made anew, from what the client may see.
 func (n *Node) statusWithin(mayRead func(prefix string) bool) apitypes.Status {
 	s := n.sources(n.status()).Within(mayRead)
-	s.Own.Findings = s.Cluster().Findings
+	s.Own.Findings, s.Own.Time = s.Cluster().Findings, s.Now.UTC()
 	return s.Own
 }

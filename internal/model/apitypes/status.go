@@ -1,6 +1,10 @@
 package apitypes
 
-import "github.com/estorajed/estorajed/internal/model/health"
+import (
+	"time"
+
+	"github.com/estorajed/estorajed/internal/model/health"
+)
 
 // A Status is the response body of /_cluster_status: the cluster as this node sees it.
 type Status struct {
@@ -22,7 +26,8 @@ type Status struct {
 	Outlook     string `json:"outlook,omitempty"`   // when the missing copies will be back
 	ZoneRisk    string `json:"zone_risk,omitempty"` // set if the loss of one zone would stop keys from being served
 
-	Findings []Finding `json:"findings"` // all that needs attention, the most urgent first; nil in releases before 0.7
+	Findings []Finding `json:"findings"`      // all that needs attention, the most urgent first; nil in releases before 0.7
+	Time     time.Time `json:"time,omitzero"` // of the answer, by the clock that has dated the findings
 
 	// What findings are made from, beside the other fields.
 	Faults    []health.Fault `json:"faults"`                    // the half-broken nodes; nil in releases before 0.6

@@ -36,7 +36,7 @@ func (o *Cluster) judge(adminPort int) {
 		if earlier := slices.IndexFunc(remembered, f.Matches); earlier >= 0 {
 			f.Since = remembered[earlier].Since
 		} else if f.Since.IsZero() && !o.isOlder {
-			f.Since = o.fetchedAt
+			f.Since = o.Time
 		}
 		o.Findings[i].Since = f.Since.UTC().Truncate(time.Second)
 		if f.Severity == outage || f.Severity == warning && o.Severity != outage {

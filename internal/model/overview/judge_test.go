@@ -146,6 +146,20 @@ func TestFindingKeepsItsBegin(t *testing.T) {
 	}
 }
 
+func TestCallersClockChangesNoFinding(t *testing.T) {
+	s := healthy(3)
+	s.stop(3)
+	s.Own.Time, s.Own.Members[0].CertificateExpires = s.Now, s.Now.Add(2*certificateNotice).Format(time.RFC3339)
+	s.Own.Findings = []apitypes.Finding{{Code: nodeDown, Node: "n3", Since: s.Now.Add(-time.Minute)}}
+	want := codesOf(s.Cluster().Findings)
+	for _, skew := range []time.Duration{-time.Hour, 2 * certificateNotice} {
+		s.Now = s.Own.Time.Add(skew)
+		if o := s.Cluster(); codesOf(o.Findings) != want || o.Age(o.Findings[0]) != time.Minute {
+			t.Errorf("with a clock that is off by %v: %s, the first for %v; want %s, for 1m", skew, codesOf(o.Findings), o.Age(o.Findings[0]), want)
+		}
+	}
+}
+
 func TestOldReportsDoNotMakeSettingsDiffer(t *testing.T) {
 	var m Memory
 	s := healthy(3)

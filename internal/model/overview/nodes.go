@@ -23,7 +23,7 @@ func (o *Cluster) isUnsteady(node string) bool {
 
 func (j *judge) faults() {
 	for _, f := range j.Faults {
-		isBrief := f.Cuts(f.Node) && j.isUnsteady(f.Node) && j.fetchedAt.Sub(f.Since) < briefAbsence
+		isBrief := f.Cuts(f.Node) && j.isUnsteady(f.Node) && j.Time.Sub(f.Since) < briefAbsence
 		if string(f.Cause) != j.check.Code || isBrief && (f.Cause == health.Cut || f.Cause == health.SlowLink) {
 			continue
 		}

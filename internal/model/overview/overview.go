@@ -59,6 +59,7 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time,
 
 func merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time) *Cluster {
 	o := &Cluster{Status: own, fetchedAt: fetchedAt, isOlder: own.Findings == nil}
+	o.Time = cmp.Or(own.Time, fetchedAt).UTC() // the caller's clock may differ from the node's
 	statuses = slices.Clone(statuses)
 	for i, m := range own.Members {
 		if m.Name == own.Node {

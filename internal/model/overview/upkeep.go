@@ -38,8 +38,8 @@ func (j *judge) stoppedBackups() {
 	switch b := j.Upkeep.Backup; {
 	case b.OnNode && !slices.Contains(namesOf(j.Members), b.Host):
 		j.find(nil, b.Host+" made the backups, and has left the cluster", step(turnOn, "Turn them on at another node."))
-	case j.fetchedAt.Sub(b.Made) > apitypes.BackupAgeMax:
-		j.find(nil, fmt.Sprintf("backups have stopped: the last is %.0f hours old", j.fetchedAt.Sub(b.Made).Hours()),
+	case j.Time.Sub(b.Made) > apitypes.BackupAgeMax:
+		j.find(nil, fmt.Sprintf("backups have stopped: the last is %.0f hours old", j.Time.Sub(b.Made).Hours()),
 			step(turnOn, "See 'journalctl -u estorajed-backup' on %s, or turn them on at another node.", cmp.Or(b.Host, "their machine")))
 	}
 }
@@ -49,7 +49,7 @@ const certificateNotice = 30 * 24 * time.Hour
 
 func (j *judge) endingCertificates() {
 	for _, m := range j.Members {
-		if end, err := time.Parse(time.RFC3339, m.CertificateExpires); err == nil && end.Sub(j.fetchedAt) < certificateNotice {
+		if end, err := time.Parse(time.RFC3339, m.CertificateExpires); err == nil && end.Sub(j.Time) < certificateNotice {
 			j.find([]string{m.Name}, fmt.Sprintf("the certificate of %s, or its CA, is valid only until %s", m.Name, end.UTC().Format(time.DateOnly)),
 				step(command("certs", m.Name+"="+hostOf(m)), "%s", j.check.Step))
 		}
@@ -61,7 +61,7 @@ func (j *judge) endingBalancers() {
 		return
 	}
 	for _, host := range slices.Sorted(maps.Keys(j.Upkeep.Balancers)) {
-		if end := j.Upkeep.Balancers[host]; end.Sub(j.fetchedAt) < certificateNotice {
+		if end := j.Upkeep.Balancers[host]; end.Sub(j.Time) < certificateNotice {
 			j.find(nil, fmt.Sprintf("the certificate of the balancer on %s is valid only until %s", host, end.UTC().Format(time.DateOnly)))
 		}
 	}

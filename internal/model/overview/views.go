@@ -101,7 +101,7 @@ func (o *Cluster) Age(f apitypes.Finding) time.Duration {
 	if f.Since.IsZero() {
 		return 0
 	}
-	return max(o.fetchedAt.Sub(f.Since).Truncate(time.Second), time.Second)
+	return max(o.Time.Sub(f.Since).Truncate(time.Second), time.Second)
 }
 
 // public returns the findings without the words that not every client may see.
