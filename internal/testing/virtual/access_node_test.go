@@ -180,16 +180,21 @@ func (p *process) call(ctx context.Context, node ring.NodeID) *process {
 	if sleep.For(ctx, p.rng.duration(p.profile.maxDelay)) != nil || other.ctx.Err() != nil {
 		return nil
 	}
-	var known peer.KnownProgress
-	running := other.running
-	p.run.locked(func() { known, running.LSN = p.image.known[node], other.image.served.LSN })
-	if known.Outdates(other.stored, running) != "" {
-		other.halt(errOlderCopy)
-	}
+	other.haltIfOutdated(p)
 	if other.isImage || !slices.ContainsFunc(other.view().Members, func(m cluster.Member) bool { return m.Node == p.id }) {
 		return nil
 	}
 	return other
+}
+
+// haltIfOutdated halts the process if the other one knows of later progress.
+func (p *process) haltIfOutdated(other *process) {
+	var known peer.KnownProgress
+	running := p.running
+	p.run.locked(func() { known, running.LSN = other.image.known[p.id], p.image.served.LSN })
+	if known.Outdates(p.stored, running) != "" {
+		p.halt(errOlderCopy)
+	}
 }
 
 // recall is peer.Peers.Recall. It returns what the other node knows of this one.
@@ -216,6 +221,7 @@ func (p *process) keepCalling(node ring.NodeID) {
 			continue
 		}
 		if other := p.call(p.ctx, node); other != nil && other.hasBegun.Load() {
+			p.haltIfOutdated(other) // the other refuses the call
 			beat := heartbeat{time.Now(), other.holder.Serial(), other.holder.Saved()}
 			p.run.locked(func() {
 				p.heard[node], p.image.known[node].Progress = beat, other.image.served
