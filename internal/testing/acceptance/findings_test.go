@@ -46,12 +46,17 @@ func (v views) await(code, node, text string) {
 	v.t.Helper()
 	poll.Until(v.t, formTimeout, func() (err error) {
 		for name, body := range map[string]string{"status -json": v.command("status", "-json"), "the page": v.get("_overview"), "/_cluster_status": v.get("_cluster_status")} {
-			var s struct{ Findings []apitypes.Finding }
+			var s struct {
+				Findings []apitypes.Finding
+				Time     time.Time
+			}
 			matches := func(f apitypes.Finding) bool {
 				return f.Code == code && f.Node == node && strings.Contains(f.Text, text) && f.Step != "" && time.Since(f.Since) < time.Hour
 			}
 			if json.Unmarshal([]byte(body), &s) != nil || !slices.ContainsFunc(s.Findings, matches) {
 				err = errors.Join(err, fmt.Errorf("%s has %+v", name, s.Findings))
+			} else if time.Since(s.Time).Abs() > time.Hour {
+				err = errors.Join(err, fmt.Errorf("%s has the time %v", name, s.Time))
 			}
 		}
 		for _, view := range []struct{ name, body, want string }{
