@@ -91,7 +91,7 @@ func (h *Holder) Drop(ctx context.Context, by string) (apitypes.Spread, error) {
 func (h *Holder) removeExpired(ctx context.Context) {
 	held := h.inForce.Load()
 	if len(held.ends) > 0 && h.now().Sub(held.ends[0]) > policy.ExpiredKept+time.Hour {
-		_, _ = h.Replace(ctx, "@expiry", held.Serial, held.policy, true) // after a failure, the next call tries again
+		_, _ = h.Replace(ctx, policy.ByExpiry, held.Serial, held.policy, true) // after a failure, the next call tries again
 	}
 }
 

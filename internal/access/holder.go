@@ -77,11 +77,18 @@ type Disk interface {
 
 // Events tells of what operators want to know.
 type Events struct {
-	Changed     func(r policy.Record, diff []string)
+	Changed     func(Change)
 	Lost        func()          // the record on disk is damaged or missing
 	Unreadable  func(err error) // a newer record cannot be parsed
 	Unsaved     func(err error) // called once for each run of failures
 	IgnoredEdit func()          // see Holder.NoteIgnoredEdit
+}
+
+// A Change leads from one record to a newer one. There may have been others between them.
+type Change struct {
+	policy.Record
+	Before        uint64   // the serial
+	Diff, Summary []string // see policy.Diff and policy.Changes
 }
 
 // A Holder is a node's copy of the policy. It implements api.Policy, cluster.Policy and peer.Policy.
@@ -194,14 +201,15 @@ func (h *Holder) Learn(encoded []byte) {
 		h.config.Events.Unreadable(err)
 		return
 	}
-	diff := []string{"each node uses its own tokens and rules again"}
-	if held.Held() {
-		diff = policy.Diff(cmp.Or(old.policy, &policy.Policy{}), held.policy)
+	dropped := []string{"each node uses its own tokens and rules again"}
+	change := Change{Record: record, Before: old.Serial, Diff: dropped, Summary: dropped}
+	if before := cmp.Or(old.policy, &policy.Policy{}); held.Held() {
+		change.Diff, change.Summary = policy.Diff(before, held.policy), policy.Changes(before, held.policy)
 	} else {
 		h.own.edited.Store(false)
 	}
 	h.obey(held)
-	h.config.Events.Changed(record, diff)
+	h.config.Events.Changed(change)
 }
 
 // obey puts tokens and rules in force. Only then does it tell others that it obeys. The caller holds h.mu.

@@ -58,7 +58,7 @@ func runHolder(t *testing.T, text string, tokens *token.Tokens, others ...Member
 	c := &fakeCluster{others: others, first: policy.Record{Serial: 2, Text: text}}
 	c.holder = New(Config{
 		Name: "h1", Cluster: c, Disk: c, Tokens: tokens, Rules: &rules.Table{}, Apply: func(*rules.Table) {},
-		Now: func() (time.Time, bool) { return time.Now(), true }, Events: Events{Changed: func(policy.Record, []string) {}},
+		Now: func() (time.Time, bool) { return time.Now(), true }, Events: Events{Changed: func(Change) {}},
 	})
 	go func() { _ = c.holder.Run(t.Context()) }()
 	return c.holder

@@ -135,7 +135,9 @@ type Config struct {
 	Overview func(mayRead func(prefix string) bool) *apitypes.Overview
 	StatusOf func(node string) apitypes.Status // as that member reports it; zero if it does not
 	// RecentRequests implements /_requests.
-	RecentRequests func() apitypes.RecentRequests
+	RecentRequests func(ofAllNodes bool) apitypes.RecentRequests
+	// Timeline returns the events of the latest period, and for up to a day each node's traffic.
+	Timeline func(apitypes.Viewer, time.Duration) (apitypes.Timeline, map[string]apitypes.Series)
 	// Top, TokenUses and BugReport implement /_top, /_tokens and /_report. They ask all nodes.
 	Top       func(usage.Viewer) apitypes.Top
 	TokenUses func() apitypes.TokenUses

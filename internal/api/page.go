@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/ui"
@@ -68,13 +70,32 @@ func escapePrefixes(prefixes token.Prefixes) []string {
 	return escaped
 }
 
+// overview adds the graphs if the request names their period. They have no path of their own, so that the web UI works
+// through a balancer whose settings are from an earlier release.
 func (x *exchange) overview() error {
-	x.sendReport(x.server.config.Overview(x.mayRead))
+	graphs := x.request.URL.Query().Get("graphs")
+	period, ok := map[string]time.Duration{"": 0, "hour": time.Hour, "day": 24 * time.Hour}[graphs]
+	if !ok {
+		return refuse(errcode.BadRequest, "graphs is %.64q; it must be hour or day", graphs)
+	}
+	var timeline *apitypes.Timeline
+	var asking sync.WaitGroup // both ask all nodes, so a node that hangs delays the answer only once
+	if period > 0 {
+		viewer := x.viewer()
+		asking.Go(func() {
+			t, traffic := x.server.config.Timeline(viewer, period)
+			t.Traffic, timeline = traffic, &t
+		})
+	}
+	o := x.server.config.Overview(x.mayRead)
+	asking.Wait()
+	o.Timeline = timeline
+	x.sendReport(o)
 	return nil
 }
 
 func (x *exchange) recentRequests() error {
-	recent := x.server.config.RecentRequests()
+	recent := x.server.config.RecentRequests(x.request.URL.Query().Has("all"))
 	if reporter(x) != nil {
 		recent = recent.WithoutClients()
 	}

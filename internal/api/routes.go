@@ -71,6 +71,7 @@ func routes() []route {
 		{pattern: "/_overview", methods: get, grant: anyToken, limit: noLimit, label: "/_overview", handle: (*exchange).overview},
 		{pattern: "/_requests", methods: get, grant: readMetrics, limit: noLimit, label: routeRequests, handle: (*exchange).recentRequests},
 		{pattern: "/_top", methods: get, grant: anyToken, limit: noLimit, label: routeRequests, handle: (*exchange).top},
+		{pattern: "/_events", methods: get, grant: anyToken, limit: noLimit, label: routeRequests, handle: (*exchange).events},
 		{pattern: "/_tokens", methods: get, grant: reporter, limit: noLimit, label: routeRequests, handle: (*exchange).tokenUses},
 		{pattern: "/_report", methods: get, grant: reporter, limit: noLimit, label: routeRequests, handle: (*exchange).bugReport},
 	}

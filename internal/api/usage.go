@@ -1,11 +1,15 @@
 package api
 
 import (
+	"math"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/errcode"
 	"github.com/estorajed/estorajed/internal/model/key"
+	"github.com/estorajed/estorajed/internal/model/rules"
 	"github.com/estorajed/estorajed/internal/model/usage"
 )
 
@@ -18,6 +22,27 @@ func (x *exchange) top() error {
 	}
 	x.sendReport(top)
 	return nil
+}
+
+// events answers with the cluster's timeline. The parameter since is a time, or how long ago.
+func (x *exchange) events() error {
+	period := time.Duration(math.MaxInt64)
+	if since := x.request.URL.Query().Get("since"); since != "" {
+		var err error
+		if at, timeErr := time.Parse(time.RFC3339, since); timeErr == nil {
+			now, _ := x.server.config.Now()
+			period = now.Sub(at)
+		} else if period, err = rules.ParseDuration(since); err != nil {
+			return refuse(errcode.BadRequest, "since is %.64q; write 20m, 3h or 2d for so long ago, or a time such as 2026-12-24T18:00:00Z", since)
+		}
+	}
+	t, _ := x.server.config.Timeline(x.viewer(), max(period, 0))
+	x.sendReport(t)
+	return nil
+}
+
+func (x *exchange) viewer() apitypes.Viewer {
+	return apitypes.Viewer{Admin: reporter(x) == nil, ReadsAll: x.mayRead("")}
 }
 
 func (x *exchange) tokenUses() error {

@@ -38,6 +38,12 @@ func commandGroups() []commandGroup {
 				flags:   []config.Flag{watch, asJSON},
 			},
 			{
+				name: "events", run: events, example: "events -since 12h",
+				summary: "show what has happened in the last 30 days: findings, crashes, changes and backups",
+				details: "Who has changed the policy, and how, is shown only to an admin token, or with sudo on a node.",
+				flags:   []config.Flag{{Name: "since", Placeholder: "TIME", Description: "only from so long ago, such as 12h, or from a time such as 2026-12-24T18:00:00Z; one without a zone is local"}, asJSON},
+			},
+			{
 				name: "top", run: top, example: "top -watch",
 				summary: "show the busiest tokens, client addresses and keys of all nodes",
 				details: "Without an admin token or sudo on a node, it shows only the traffic of your own token.",

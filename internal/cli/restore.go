@@ -21,7 +21,7 @@ func restore(ctx context.Context, in *invocation) error {
 		return err
 	}
 	hasTime := len(in.args.Own["at"]) > 0
-	if _, err := parseMoment(in.args.Last("at"), time.Now()); hasTime && err != nil {
+	if _, err := parseMoment("at", in.args.Last("at"), time.Now()); hasTime && err != nil {
 		return err
 	}
 	switch many := len(in.args.Own["prefix"]) > 0 || in.args.On("all"); {
@@ -128,7 +128,7 @@ func (j *job) chooseStep(in *invocation, k string, history client.History) (arch
 // pastMoment parses -at, which must not lie in the future, and says how it was understood. now comes from the nodes,
 // because this machine's clock may be the wrong one.
 func (j *job) pastMoment(text string, now time.Time) (time.Time, error) {
-	at, err := parseMoment(text, now)
+	at, err := parseMoment("at", text, now)
 	if err != nil {
 		return at, err
 	}
@@ -144,7 +144,7 @@ func (j *job) pastMoment(text string, now time.Time) (time.Time, error) {
 
 // parseMoment parses a time, or a span such as 20m, which counts back from now. A time without a zone is local, and one
 // without a date is today's.
-func parseMoment(text string, now time.Time) (time.Time, error) {
+func parseMoment(flag, text string, now time.Time) (time.Time, error) {
 	span := strings.TrimSpace(strings.TrimSuffix(text, "ago"))
 	if ago, err := rules.ParseTTL(span); err == nil && ago > 0 && !rules.LacksUnit(span) { // a bare number may be meant as a date
 		return now.Add(-ago), nil
@@ -164,8 +164,8 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, usagef("-at %s is no time: write 20m, 3h or 2d for so long ago, or a time such as %q or %s",
-		config.Quote(text), now.Local().Format("2006-01-02 15:04"), now.Format(time.RFC3339))
+	return time.Time{}, usagef("-%s %s is no time: write 20m, 3h or 2d for so long ago, or a time such as %q or %s",
+		flag, config.Quote(text), now.Local().Format("2006-01-02 15:04"), now.Format(time.RFC3339))
 }
 
 func formatMoment(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z07:00") }

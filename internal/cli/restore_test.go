@@ -16,7 +16,7 @@ func TestMomentsAreReadAsPeopleTypeThem(t *testing.T) {
 		"2030-06-15 12:00:00 UTC+05:30": inUTC, "2030-06-15 01:30:00 UTC-05:00": inUTC, // as the page shows them
 		"20": {}, "": {}, "15.06.2030": {}, "2030-06-15 06:30 XYZ": {}, "3 months ago": {},
 	} {
-		if got, err := parseMoment(text, now); !got.Equal(want) || (err != nil) != want.IsZero() {
+		if got, err := parseMoment("at", text, now); !got.Equal(want) || (err != nil) != want.IsZero() {
 			t.Errorf("%q is %v, %v; want %v", text, got, err, want)
 		}
 	}
@@ -25,8 +25,8 @@ func TestMomentsAreReadAsPeopleTypeThem(t *testing.T) {
 func FuzzMoment(f *testing.F) {
 	f.Add("2030-06-15 06:30 +02:00")
 	f.Fuzz(func(t *testing.T, text string) {
-		if at, err := parseMoment(text, time.Now()); err == nil && 1 < at.Year() && at.Year() < 9999 {
-			if again, err := parseMoment(formatMoment(at), time.Now()); err != nil || at.Sub(again).Abs() > time.Millisecond {
+		if at, err := parseMoment("at", text, time.Now()); err == nil && 1 < at.Year() && at.Year() < 9999 {
+			if again, err := parseMoment("at", formatMoment(at), time.Now()); err != nil || at.Sub(again).Abs() > time.Millisecond {
 				t.Errorf("%q is %v, but its echo is %v, %v", text, at, again, err)
 			}
 		}

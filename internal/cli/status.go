@@ -72,6 +72,8 @@ func fetchOverview(ctx context.Context, t *target, prev *overview.Cluster) (*ove
 	}
 	statuses, fetchedAt := make([]apitypes.Status, len(own.Members)), time.Now()
 	var wg sync.WaitGroup
+	var lastDay apitypes.Timeline
+	wg.Go(func() { lastDay, _ = t.node.Events(ctx, "1d") }) // an earlier release has none
 	for i, m := range own.Members {
 		if m.Name != own.Node && m.State != health.Down {
 			ask := t.member(m.Node).Status
@@ -83,6 +85,7 @@ func fetchOverview(ctx context.Context, t *target, prev *overview.Cluster) (*ove
 	}
 	wg.Wait()
 	o := overview.Merge(own, statuses, fetchedAt, t.config.AdminPort)
+	o.Recall(lastDay)
 	if prev != nil {
 		o.ComputeRates(prev)
 	}

@@ -22,6 +22,9 @@ func writeOverview(w io.Writer, o *overview.Cluster) error {
 	for _, line := range o.Lead() {
 		fmt.Fprintln(w, printable(line))
 	}
+	if o.PastTrouble != "" {
+		fmt.Fprintf(w, "The last day had trouble: %s. See 'estorajed events -since 1d'.\n", printable(o.PastTrouble))
+	}
 	writeFindings(w, o)
 	fmt.Fprintln(w)
 	if err := writeNodes(w, o); err != nil {
@@ -100,9 +103,9 @@ func writeNodes(w io.Writer, o *overview.Cluster) error {
 		}
 		fmt.Fprintln(table, cells)
 	}
-	row("NODE\tSTATE\tPARTITIONS\tEXPECTED\tKEYS\tDATA\tDISK FREE\tREQUESTS/S\tERRORS/S\tP99\tTO REPAIR\tVERSION", "ZONE", "WEIGHT")
+	row("NODE\tSTATE\tPARTITIONS\tEXPECTED\tKEYS\tDATA\tDISK FREE\tREQUESTS/S\tERRORS/S\tP99\tTO REPAIR\tUP\tVERSION", "ZONE", "WEIGHT")
 	for _, m := range o.Members {
-		row(fmt.Sprintf("%s\t%s\t%d\t%s\t%s\t%s", printable(m.Name), printable(m.StateText()), m.Partitions, selfReportCells(m), repairCell(m), printable(m.VersionText())),
+		row(fmt.Sprintf("%s\t%s\t%d\t%s\t%s\t%s\t%s", printable(m.Name), printable(m.StateText()), m.Partitions, selfReportCells(m), repairCell(m), upCell(m), printable(m.VersionText())),
 			printable(cmp.Or(m.Zone, "-")), strconv.FormatFloat(m.Weight, 'f', -1, 64))
 	}
 	return table.Flush()
@@ -125,6 +128,14 @@ func selfReportCells(r overview.Member) string {
 		p99 = fmt.Sprintf("%.0f ms", math.Ceil(1000*r.P99))
 	}
 	return fmt.Sprintf("%.0f\t%d\t%s\t%.0f %%\t%.0f\t%s\t%s", r.Expected, r.Storage.Keys, rules.FormatBytes(r.Storage.Bytes), free, r.Rate, errors, p99)
+}
+
+// upCell leaves it to the state to say how long a node has been down.
+func upCell(r overview.Member) string {
+	if r.UpSeconds == 0 {
+		return "-"
+	}
+	return rules.FormatAge(roundSeconds(r.UpSeconds))
 }
 
 func repairCell(r overview.Member) string {

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/model/apitypes"
 	"github.com/estorajed/estorajed/internal/node/bugreport"
+	"github.com/estorajed/estorajed/internal/node/timeline"
 )
 
 const bugReportTimeout = 10 * time.Second // for the answers of the other nodes
@@ -18,7 +20,8 @@ func noPrefix(string) bool { return false }
 
 // bugReport answers /_report.
 func (n *Node) bugReport(ctx context.Context) (archive []byte, missing []string, err error) {
-	files := bugreport.Files{"overview.json": bugreport.JSON(n.overview(noPrefix))}
+	events, _ := n.timeline.answer(apitypes.Viewer{Admin: true}, timeline.Kept)
+	files := bugreport.Files{"overview.json": bugreport.JSON(n.overview(noPrefix)), "events.json": bugreport.JSON(events)}
 	add := func(node string, own bugreport.Files) {
 		for name, text := range own {
 			files["node-"+url.PathEscape(node)+"/"+url.PathEscape(name)] = text

@@ -81,7 +81,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		PurgesBusy: func() bool { p := n.parts.Load(); return p != nil && (p.repair.PurgesBusy() || n.chain.Expirer.Busy()) },
 		TimeLeft:   n.chain.Expirer.TimeLeft, OnServed: n.chain.Expirer.Served, Now: n.clock.Now, Rules: n.rules.Load, CountRequest: n.chain.Ledger.CountRequest, MembersBelow: n.membersBelow,
 		Destroy: n.chain.Keeper.Destroy, KeptSince: n.keptSince,
-		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
+		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: n.recentRequests,
 		NotReady: func() string { return n.fitness().NotReady }, Problem: n.problem, CutOff: n.cutOff, Isolated: n.isolation, Metrics: n.config.Metrics.Handler(),
 		TeamMetrics: n.config.Metrics.HandlerForTeams(),
 		Limits:      n.limits, Watcher: readiness{n},
@@ -89,7 +89,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Status:   func(mayRead func(string) bool) any { return n.statusWithin(mayRead) },
 		StatusOf: n.statusOf, Policy: n.policy, Inviter: n.newInviter(),
 		Restoring: n.policy.Restoring, Record: n.record, Without: gates{n}.without, Unsettled: func() string { return *n.unsettled.Load() },
-		Admit: n.admit, Top: n.top, TokenUses: n.tokenUses, BugReport: n.bugReport,
+		Admit: n.admit, Timeline: n.timeline.answer, Top: n.top, TokenUses: n.tokenUses, BugReport: n.bugReport,
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
 		AllowHosts: append([]string{n.config.Host, n.config.SiteHost}, n.config.AllowHosts...), SiteHost: n.config.SiteHost,
@@ -101,6 +101,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 func (n *Node) build(view *cluster.View) (err error) {
 	n.hashSeed.Store(view.Settings.HashSeed)
 	n.view.Store(view)
+	n.timeline.NoteView(view, view)
 	o, p := n.observer, &parts{feed: watch.NewFeed(), hub: n.newHub()}
 	storeEvents := o.StoreEvents()
 	storeEvents.Replaced = n.chain.Ledger.Replaced

@@ -14,7 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/model/overview"
 )
 
-// A findingsKeeper keeps Node.memory up to date, from which /_ready and the metrics take the findings. It logs them too.
+// A findingsKeeper keeps Node.memory up to date, from which /_ready and the metrics take the findings. It also passes them
+// to the log and to the timeline.
 type findingsKeeper struct {
 	*Node
 	secret atomic.Pointer[string] // see apitypes.Status.Secret
@@ -30,7 +31,9 @@ func (k *findingsKeeper) run(ctx context.Context) error {
 			k.asking.Store(true)
 			go k.ask(ctx, own) // neither a peer nor a disk may hold up the findings
 		}
-		k.memory.Remember(k.sources(own).Cluster())
+		judged := k.sources(own).Cluster()
+		k.memory.Remember(judged)
+		k.timeline.Observe(judged)
 		k.log(k.memory.Findings())
 	}
 	return nil
@@ -45,9 +48,6 @@ func (k *findingsKeeper) ask(ctx context.Context, own apitypes.Status) {
 	k.secret.Store(new(k.secretState()))
 }
 
-// routineLogDelay keeps a quick restart out of the log.
-const routineLogDelay = 10 * time.Second
-
 // log tells when a finding begins, and when it ends.
 func (k *findingsKeeper) log(findings []apitypes.Finding) {
 	k.logged = slices.DeleteFunc(k.logged, func(f apitypes.Finding) bool {
@@ -60,7 +60,7 @@ func (k *findingsKeeper) log(findings []apitypes.Finding) {
 	for _, f := range findings {
 		level, delay := hclog.Warn, time.Duration(0)
 		if overview.IsRoutine(f) {
-			level, delay = hclog.Info, routineLogDelay
+			level, delay = hclog.Info, overview.RoutineDelay
 		}
 		if time.Since(f.Since) >= delay && !slices.ContainsFunc(k.logged, f.Matches) {
 			k.logged = append(k.logged, f)

@@ -21,6 +21,8 @@ const (
 	topicUsage     = "usage"
 	topicTokenUses = "token uses"
 	topicBugReport = "bug report"
+	topicRequests  = "requests"
+	topicTimeline  = "timeline of " // a period follows
 	topicHistory   = "keep history"
 
 	answerMax = 16 << 20 // bytes, once they are unpacked
@@ -36,14 +38,18 @@ func (n *Node) describe(topic string) ([]byte, error) {
 		answer = n.observer.UsageSample()
 	case topicTokenUses:
 		answer = n.knownUses()
+	case topicRequests:
+		answer = n.observer.RecentRequests()
 	case topicBugReport:
 		answer = n.ownBugReport()
 	default:
-		news, isHistory := strings.CutPrefix(topic, topicHistory)
-		if !isHistory {
+		if news, ok := strings.CutPrefix(topic, topicHistory); ok {
+			answer = n.answerHistory(news)
+		} else if period, err := time.ParseDuration(strings.TrimPrefix(topic, topicTimeline)); err == nil {
+			answer = n.timeline.Part(period)
+		} else {
 			return nil, errors.ErrUnsupported
 		}
-		answer = n.answerHistory(news)
 	}
 	var packed bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed) // the level is valid

@@ -21,12 +21,13 @@
 // commands.go carries out the operator's commands. condition.go and verdict.go gather the facts that package health
 // judges, and status.go answers /_cluster_status. overview.go adds the other nodes' statuses, for the page.
 // gates.go says when nodes may be stopped or replaced.
-// faults.go looks for half-broken nodes, and findings.go keeps the list of findings. usage.go and bugreport.go ask all nodes, through gather.go. policy.go
-// connects package access, which keeps the tokens and rules that the cluster holds.
+// faults.go looks for half-broken nodes, and findings.go keeps the list of findings. usage.go, timeline.go and
+// bugreport.go ask all nodes, through gather.go. policy.go connects package access, which keeps the tokens and rules that the cluster holds.
 package node
 
 import (
 	"context"
+	"errors"
 	"net"
 	"strconv"
 	"sync"
@@ -120,6 +121,7 @@ type Config struct {
 type Node struct {
 	config   Config
 	logger   hclog.Logger
+	openedAt time.Time
 	identity *datadir.Identity // constant once n.parts is set
 
 	listener      net.Listener // for the public API
@@ -155,9 +157,11 @@ type Node struct {
 	tables          tableState
 	verdictCache    verdictCache
 	overviewCache   shared[overview.Sources]
+	requestsCache   shared[apitypes.RecentRequests]
 	usageCache      shared[usageSamples]
 	faultState      faultState
 	memory          overview.Memory
+	timeline        timelineKeeper
 	fullDetector    fullDetector
 	foreign         foreignState
 	largest         atomic.Pointer[[]apitypes.Folder] // nil unless the disk is full
@@ -171,7 +175,7 @@ type Node struct {
 // store and builds all parts. The node neither serves nor sends requests until Run is called. Open's errors are
 // one-line messages for the user.
 func Open(ctx context.Context, c Config) (_ *Node, err error) {
-	n := &Node{config: c, logger: c.Logger, disk: hang.New(), peersReady: make(chan struct{}), startupWaitDone: make(chan struct{})}
+	n := &Node{config: c, logger: c.Logger, openedAt: time.Now(), disk: hang.New(), peersReady: make(chan struct{}), startupWaitDone: make(chan struct{})}
 	n.endStartupWait = sync.OnceFunc(func() { close(n.startupWaitDone) })
 	n.phase.Store(health.Starting)
 	n.unsettled.Store(new(justStarted))
@@ -180,7 +184,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	n.haltCtx, n.halt = context.WithCancelCause(context.Background())
 	defer func() {
 		if err != nil {
-			n.release()
+			n.release(err)
 		}
 	}()
 	recallAddresses(ctx, c)
@@ -217,6 +221,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	n.initPolicy()
 	n.initObserver()
 	n.initChain()
+	n.timeline.open(n)
 	if err := n.loadHistory(view); err != nil {
 		return nil, err
 	}
@@ -269,7 +274,7 @@ func (n *Node) Address() string {
 func portOf(l net.Listener) int { return l.Addr().(*net.TCPAddr).Port }
 
 // release frees the resources that Open acquired. It also works after Open has failed halfway.
-func (n *Node) release() {
+func (n *Node) release(failure error) {
 	defer n.halt(nil)
 	if n.stopCluster != nil {
 		n.stopCluster()
@@ -281,6 +286,9 @@ func (n *Node) release() {
 	}
 	if n.fs != nil {
 		n.fs.Close()
+	}
+	if n.timeline.stop != nil {
+		n.timeline.stop(failure != nil && !errors.Is(failure, cluster.ErrLocalName)) // that one leads to a new start at once
 	}
 	n.config.Directory.Close()
 }

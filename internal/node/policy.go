@@ -25,8 +25,9 @@ func (n *Node) initPolicy() {
 		Name: n.identity.Name, Cluster: policyCluster{n}, Disk: policyDisk{n}, Tokens: n.config.Tokens, Rules: &n.config.Rules,
 		TokenFileChanged: n.config.TokenFileChanged, Apply: n.applyPolicy, Now: func() (time.Time, bool) { return n.clock.Now() },
 		Events: access.Events{
-			Changed: func(r policy.Record, diff []string) {
-				cmp.Or(n.config.AuditLogger, n.logger).Info("the policy has changed", "token", r.By, "serial", r.Serial, "changes", fmt.Sprintf("%.4000s", strings.Join(diff, "; ")))
+			Changed: func(c access.Change) {
+				cmp.Or(n.config.AuditLogger, n.logger).Info("the policy has changed", "token", c.By, "serial", c.Serial, "changes", fmt.Sprintf("%.4000s", strings.Join(c.Diff, "; ")))
+				n.timeline.NotePolicy(c)
 			},
 			Lost: func() {
 				n.logger.Error("the file 'policy' in the data directory is damaged or missing; only root has access until the node has learned the tokens again")

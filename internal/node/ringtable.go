@@ -87,6 +87,7 @@ func (n *Node) updateView(change func(*cluster.View) *cluster.View) error {
 	}
 	t.saveErr.Store(nil)
 	n.recordDepartures(prev, t.latest)
+	n.timeline.NoteView(prev, t.latest)
 	n.view.Store(t.latest)
 	n.clearJoining()
 	if epoch := t.latest.Table.Epoch; epoch > prev.Table.Epoch {

@@ -36,8 +36,8 @@ func (n *Node) Run(ctx context.Context) error {
 	return n.awaitStop(stopped)
 }
 
-func (n *Node) run(ctx context.Context) error {
-	defer n.release()
+func (n *Node) run(ctx context.Context) (err error) {
+	defer func() { n.release(err) }()
 	var probe sync.WaitGroup
 	defer probe.Wait()
 	probeCtx, stopProbe := context.WithCancel(context.Background())
@@ -48,7 +48,7 @@ func (n *Node) run(ctx context.Context) error {
 	defer cancel()
 	defer context.AfterFunc(n.haltCtx, cancel)()
 	t := tasks{onFailure: cancel}
-	err := n.start(runCtx, &t)
+	err = n.start(runCtx, &t)
 	if err == nil {
 		<-runCtx.Done()
 		if n.config.DrainOnStop && ctx.Err() != nil && n.phase.Load() == health.Serving {

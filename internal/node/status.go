@@ -267,6 +267,7 @@ func (n *Node) memberStatus(m cluster.Member) apitypes.Member {
 		return member
 	}
 	fit := n.fitness()
+	member.UpSeconds = time.Since(n.openedAt).Round(time.Millisecond).Seconds()
 	member.State, member.Ready, member.Reason = fit.State, fit.Ready(), fit.NotReady
 	if end := n.certificateExpires(); !end.IsZero() {
 		member.CertificateExpires = end.UTC().Format(time.RFC3339)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -28,6 +29,23 @@ func (n *Node) top(viewer usage.Viewer) apitypes.Top {
 	top := usage.Top(all.samples, viewer)
 	top.Missing = all.missing
 	return top
+}
+
+// recentRequests answers /_requests.
+func (n *Node) recentRequests(ofAll bool) apitypes.RecentRequests {
+	if !ofAll {
+		return n.observer.RecentRequests()
+	}
+	return n.requestsCache.get(func() apitypes.RecentRequests {
+		others, missing := gather[apitypes.RecentRequests](context.Background(), n, topicRequests, reportTimeout)
+		all := n.observer.RecentRequests()
+		for _, r := range others {
+			all.Requests = append(all.Requests, r.Requests...)
+		}
+		slices.SortStableFunc(all.Requests, func(a, b apitypes.Request) int { return cmp.Compare(b.Time, a.Time) })
+		all.Missing = missing
+		return all
+	})
 }
 
 // tokenUses answers /_tokens.

@@ -15,18 +15,46 @@ import (
 
 // Diff returns a line for each token and rule that goes ("-") or comes ("+").
 func Diff(old, next *Policy) (lines []string) {
-	before, after := old.lines(), next.lines()
-	all := maps.Clone(before)
-	maps.Copy(all, after)
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		if before[id] != after[id] && before[id] != "" {
+	ids, before, after := compare(old, next)
+	for _, id := range ids {
+		if before[id] != "" {
 			lines = append(lines, "- "+before[id])
 		}
-		if before[id] != after[id] && after[id] != "" {
+		if after[id] != "" {
 			lines = append(lines, "+ "+after[id])
 		}
 	}
 	return lines
+}
+
+// Changes says in a few words what a Diff has, such as "token ci added". Prefixes stand in quotes.
+func Changes(old, next *Policy) (changes []string) {
+	ids, before, after := compare(old, next)
+	for _, id := range ids {
+		name := id
+		if end := strings.LastIndexByte(id, 0); end >= 0 {
+			name = fmt.Sprintf("rule -%s for %q", id[end+1:], id[len("rule "):end])
+		} else if !strings.HasPrefix(id, "token ") {
+			name = "'" + cmp.Or(before[id], after[id]) + "'"
+		}
+		switch {
+		case before[id] == "":
+			changes = append(changes, name+" added")
+		case after[id] == "":
+			changes = append(changes, name+" removed")
+		default:
+			changes = append(changes, name+" changed")
+		}
+	}
+	return changes
+}
+
+// compare returns the lines of both policies, and the names of those that differ.
+func compare(old, next *Policy) (ids []string, before, after map[string]string) {
+	before, after = old.lines(), next.lines()
+	all := maps.Clone(before)
+	maps.Copy(all, after)
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(id string) bool { return before[id] == after[id] }), before, after
 }
 
 // lines describes each part of the policy, under a name that its other versions have, too.

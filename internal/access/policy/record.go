@@ -22,6 +22,9 @@ type Record struct {
 	Revoked []string `json:"revoked,omitempty"`
 }
 
+// ByExpiry is Record.By of the change that removes expired tokens.
+const ByExpiry = "@expiry"
+
 // Held reports whether the cluster holds the tokens and rules. Otherwise each node uses its own.
 func (r *Record) Held() bool { return r.Text != "" }
 

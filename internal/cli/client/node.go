@@ -45,6 +45,12 @@ func (c Client) Top(ctx context.Context) (top apitypes.Top, err error) {
 	return top, err
 }
 
+// Events returns the cluster's timeline. since is a time, how long ago, or empty for all.
+func (c Client) Events(ctx context.Context, since string) (t apitypes.Timeline, err error) {
+	_, err = c.decode(ctx, Request{Path: "/_events", Query: url.Values{"since": {since}}}, &t)
+	return t, err
+}
+
 // TokenUses returns the last use of each token.
 func (c Client) TokenUses(ctx context.Context) (uses apitypes.TokenUses, err error) {
 	_, err = c.decode(ctx, Request{Path: "/_tokens"}, &uses)

@@ -17,6 +17,9 @@ type Finding struct {
 	Step     string    `json:"next_step"`
 	Command  string    `json:"command,omitempty"` // of Step
 	Further  []Advice  `json:"further_steps,omitempty"`
+
+	Size float64 `json:"-"` // grows with the number in Text; an event keeps the worst
+	Past bool    `json:"-"` // it comes and goes, and is not there now
 }
 
 // Matches reports whether both are the same finding, perhaps at different times.

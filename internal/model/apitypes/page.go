@@ -32,6 +32,8 @@ type Overview struct {
 	Ring          []RingSpan       `json:"ring"` // in the order of the partitions
 
 	Links []health.LinkState `json:"links"` // from each node that this one reaches
+
+	Timeline *Timeline `json:"timeline,omitempty"` // only if the request asks for it
 }
 
 // An OverviewMember is a Member, with what that node says of itself.
@@ -69,9 +71,10 @@ type RingSpan struct {
 // RecentRequests is the response body of /_requests.
 type RecentRequests struct {
 	Node        string    `json:"node"`
-	SlowSeconds float64   `json:"slow_seconds"` // a request that takes longer is slow; long values get more time
-	Capacity    int       `json:"capacity"`     // the most requests that the node keeps
-	Requests    []Request `json:"requests"`     // newest first
+	SlowSeconds float64   `json:"slow_seconds"`      // a request that takes longer is slow; long values get more time
+	Capacity    int       `json:"capacity"`          // the most requests that the node keeps
+	Requests    []Request `json:"requests"`          // newest first
+	Missing     []string  `json:"missing,omitempty"` // the nodes that have not answered, if all were asked
 }
 
 // WithoutClients returns r without the clients' addresses.
@@ -86,6 +89,7 @@ func (r RecentRequests) WithoutClients() RecentRequests {
 // A Request describes a request that was slow, has failed or was refused. It never holds a key.
 type Request struct {
 	Time        string  `json:"time"` // when it ended; RFC 3339 with milliseconds
+	Node        string  `json:"node"` // that has answered it
 	Method      string  `json:"method"`
 	Route       string  `json:"route"`
 	KeyHash     string  `json:"key_hash,omitempty"` // as in the log

@@ -83,12 +83,14 @@ type PeerCopies struct {
 	AgreedSeconds float64 `json:"agreed_seconds,omitempty"`
 }
 
-// A Member describes one node in a Status. Expected, Storage, Requests and Traffic are set only for the answering node.
+// A Member describes one node in a Status. UpSeconds, Expected, Storage, Requests and Traffic are set only for the
+// answering node.
 type Member struct {
 	Node
 	State       health.State `json:"state"`
 	Ready       bool         `json:"ready"`
-	Reason      string       `json:"reason,omitempty"` // why it is not ready
+	Reason      string       `json:"reason,omitempty"`     // why it is not ready
+	UpSeconds   float64      `json:"up_seconds,omitempty"` // since its process started
 	DownSeconds float64      `json:"down_seconds,omitempty"`
 	Weight      float64      `json:"weight"`
 	Drained     bool         `json:"drained,omitempty"`   // a drain or a removal is in effect

@@ -140,7 +140,7 @@ func (c Cluster) leastSteady(candidates []ring.Member, links map[[2]ring.NodeID]
 
 // describeDropouts puts the dropouts of a node into words. If peer is not 0, they are those of a link.
 func (c Cluster) describeDropouts(node, peer ring.NodeID, d Dropouts) Fault {
-	f := Fault{Cause: Unsteady, Node: c.Name(node), Since: d.First, id: node}
+	f := Fault{Cause: Unsteady, Node: c.Name(node), Since: d.First, Size: float64(d.Count), id: node}
 	often := fmt.Sprintf("%d times in %.0f minutes", d.Count, math.Ceil(max(d.Last.Sub(d.First), Memory).Minutes()))
 	f.say("NODE dropped out "+often, Unsteady.kind().Step, 0)
 	if peer != 0 {

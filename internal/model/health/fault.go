@@ -20,6 +20,7 @@ type Fault struct {
 	Step  string    `json:"next_step"`
 	Since time.Time `json:"since,omitzero"`
 	Past  bool      `json:"past,omitempty"` // it comes and goes, and is not there now
+	Size  float64   `json:"-"`              // grows with the time, the count or the peers in Text
 
 	id       ring.NodeID // of Node
 	harmless bool        // clients may still depend on the node
@@ -132,6 +133,7 @@ func (c Cluster) describe(node ring.NodeID, symptoms []Symptom, h History) Fault
 		f.Past, f.harmless = f.Past && !r.isPresent(), f.harmless && c.isHarmless(s, h)
 	}
 	f.Peers = slices.Sorted(slices.Values(c.Names(slices.Concat(to, ring.Without(from, to)))))
+	f.Size = measured.Seconds() + float64(len(f.Peers))
 	f.say(f.Cause.kind().text, f.Cause.kind().Step, measured)
 	switch {
 	case f.Cause == Cut:

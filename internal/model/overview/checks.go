@@ -37,13 +37,16 @@ const (
 
 	// The codes that other checks or the views ask for.
 	notServing      = "not_serving"
-	nodeDown        = "node_down"
 	notReady        = "not_ready"
 	requestsFailing = "requests_failing"
+	requestsSlow    = "requests_slow"
 	copiesMissing   = "copies_missing"
 
 	onlyWait = "There is nothing to do but wait: the nodes restore the missing copies by themselves."
 )
+
+// NodeDown is the code for a node from which no heartbeats arrive.
+const NodeDown = "node_down"
 
 // Checks returns the checks, the most urgent first. Each sees the findings of those before it.
 func Checks() []Check {
@@ -62,7 +65,7 @@ func nodeChecks() []Check {
 			Step:    "Give NODE a faster link or disk, or write less. Until it has caught up, stop no other node.",
 		},
 		{
-			Code: nodeDown, Severity: warning, place: state, routine: true, run: (*judge).downNodes,
+			Code: NodeDown, Severity: warning, place: state, routine: true, run: (*judge).downNodes,
 			Meaning: "no heartbeats arrive from the node",
 			Step:    "Start NODE again, or repair the network. If its disk is lost, the status has the command.",
 		},
@@ -103,7 +106,7 @@ func keyChecks() []Check {
 			Step:    "Unless another finding explains that, read the failed requests of NODE in its log, or in its web UI under Requests.",
 		},
 		{
-			Code: "requests_slow", Severity: warning, place: cause, run: (*judge).slowRequests,
+			Code: requestsSlow, Severity: warning, place: cause, run: (*judge).slowRequests,
 			Meaning: "1 % or more of the requests at the node keep taking over a second",
 			Step:    "Unless another finding explains that, see what they wait for: in the log of NODE, or in its web UI under Requests.",
 		},

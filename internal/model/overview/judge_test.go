@@ -150,7 +150,7 @@ func TestCallersClockChangesNoFinding(t *testing.T) {
 	s := healthy(3)
 	s.stop(3)
 	s.Own.Time, s.Own.Members[0].CertificateExpires = s.Now, s.Now.Add(2*certificateNotice).Format(time.RFC3339)
-	s.Own.Findings = []apitypes.Finding{{Code: nodeDown, Node: "n3", Since: s.Now.Add(-time.Minute)}}
+	s.Own.Findings = []apitypes.Finding{{Code: NodeDown, Node: "n3", Since: s.Now.Add(-time.Minute)}}
 	want := codesOf(s.Cluster().Findings)
 	for _, skew := range []time.Duration{-time.Hour, 2 * certificateNotice} {
 		s.Now = s.Own.Time.Add(skew)

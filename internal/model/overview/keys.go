@@ -13,8 +13,9 @@ import (
 
 func (j *judge) failingRequests() {
 	found := j.requests("failed", func(r health.Requests) uint64 { return r.Failed })
-	if now := j.members(func(m Member) bool { return m.Recent.Failed > 0 && !m.Recent.Past }); 2*len(now) > len(j.Members) {
-		for i := range found {
+	now := j.members(func(m Member) bool { return m.Recent.Failed > 0 && !m.Recent.Past })
+	for i := range found {
+		if found[i].Past = len(now) == 0; 2*len(now) > len(j.Members) {
 			found[i].Severity = outage
 		}
 	}
@@ -45,7 +46,11 @@ func (j *judge) requests(what string, wrong func(health.Requests) uint64) []apit
 	if worst := slices.MaxFunc(nodes, func(a, b Member) int { return cmp.Compare(wrong(a.Recent), wrong(b.Recent)) }); len(nodes) > 1 {
 		text += fmt.Sprintf(", %d of them at %s", wrong(worst.Recent), worst.Name)
 	}
-	return j.find(namesOf(nodes), text)
+	found := j.find(namesOf(nodes), text)
+	for i := range found {
+		found[i].Size = float64(count)
+	}
+	return found
 }
 
 func (j *judge) waitingNode() {
@@ -74,7 +79,7 @@ func (j *judge) missingCopies() {
 	case len(j.Forgotten) > 0:
 		j.find(nil, text, j.joinStep("Too few nodes are left for all copies.", "a"), j.changeStep([]string{"remove", j.Forgotten[0]}, "Or go on with fewer copies."))
 	case j.Degraded == 0 || j.isOutOfCopies():
-	case len(j.Faults) > 0 && !j.has(nodeDown): // the copies of a half-broken node come and go
+	case len(j.Faults) > 0 && !j.has(NodeDown): // the copies of a half-broken node come and go
 	case len(j.Findings) > 0: // they have the cure
 		j.find(nil, text)
 	case r != nil && r.WaitReason != "" && len(j.Moves) == 0:

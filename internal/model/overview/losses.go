@@ -14,7 +14,7 @@ import (
 
 func (j *judge) downNodes() {
 	down := j.members(func(m Member) bool {
-		return m.State == health.Down && !m.runs && (m.DownSeconds >= briefAbsence.Seconds() || !j.isUnsteady(m.Name))
+		return m.IsDown() && (m.DownSeconds >= briefAbsence.Seconds() || !j.isUnsteady(m.Name))
 	})
 	if len(down) == 0 {
 		return
@@ -76,7 +76,7 @@ func (j *judge) failedEtcd() {
 					"Check the disk of %s, and restart the node. If its etcd fails again, stop the node, run this on %[1]s, and start it. No key is lost.", m.Name))
 			}
 		}
-	case len(j.members(func(m Member) bool { return m.State == health.Down && !m.runs })) > 0:
+	case len(j.members(Member.IsDown)) > 0:
 		j.find(namesOf(failed), text)
 	default:
 		j.find(namesOf(failed), text, step("sudo "+command("rescue"), "etcd has failed on too many nodes: check their disks, and restart them. "+

@@ -28,7 +28,7 @@ func (j *judge) faults() {
 			continue
 		}
 		found := j.find([]string{f.Node}, f.Text, apitypes.Advice{Text: f.Step})
-		found[0].Peers, found[0].Since = f.Peers, f.Since
+		found[0].Peers, found[0].Since, found[0].Size, found[0].Past = f.Peers, f.Since, f.Size, f.Past
 	}
 }
 
@@ -36,7 +36,7 @@ func (j *judge) fallingBehind() {
 	for _, m := range j.Members {
 		isExplained := slices.ContainsFunc(j.Faults, func(f health.Fault) bool { return f.Node == m.Name || slices.Contains(f.Peers, m.Name) })
 		if m.FallsBehind && !isExplained {
-			j.find([]string{m.Name}, fmt.Sprintf("%s takes writes more slowly than they come, and lacks %d keys so far", m.Name, m.Missed))
+			j.find([]string{m.Name}, fmt.Sprintf("%s takes writes more slowly than they come, and lacks %d keys so far", m.Name, m.Missed))[0].Size = float64(m.Missed)
 		}
 	}
 }

@@ -23,6 +23,8 @@ type Cluster struct {
 	Members  []Member `json:"members"`  // sorted by name
 	Severity string   `json:"severity"` // the worst of the findings
 
+	PastTrouble string `json:"trouble_in_last_day,omitempty"` // see apitypes.Timeline.Trouble
+
 	nodesByTokenDigest        map[string][]string           // hash of a token file ("" for no file) -> names of the nodes that use it
 	otherRules, withoutQuotas []string                      // the nodes whose rules for prefixes differ; those whose release has no quotas
 	behind, withOwn           []string                      // the nodes that obey another policy; those that have tokens or rules which it overrides
@@ -47,6 +49,22 @@ type Member struct {
 
 	runs     bool // the asked node does not reach it, but knows that a link or its starvation is to blame
 	isFaulty bool // a fault lies with this node; a single link has two suspects
+}
+
+// IsDown reports whether no heartbeats arrive from the node, and nothing shows that it runs.
+func (r Member) IsDown() bool { return r.State == health.Down && !r.runs }
+
+// Recall adds what the events of the last day tell. They also know since when a node is down, if the node that was
+// asked has restarted since.
+func (o *Cluster) Recall(t apitypes.Timeline) {
+	o.PastTrouble = t.Trouble
+	for i, m := range o.Members {
+		for _, e := range t.Events {
+			if m.State == health.Down && e.Code == NodeDown && e.Node == m.Name && e.Ongoing && e.Count == 1 {
+				o.Members[i].DownSeconds = max(m.DownSeconds, e.Seconds)
+			}
+		}
+	}
 }
 
 // Merge adds the other nodes' statuses to a node's own, and judges the result. statuses has one element for each of
@@ -152,6 +170,7 @@ func (r *Member) addSelfReport(status apitypes.Status) {
 	for _, self := range status.Members {
 		if self.Name == r.Name && status.Node == r.Name {
 			r.Storage, r.Expected, r.Requests, r.Traffic = self.Storage, self.Expected, self.Requests, self.Traffic
+			r.UpSeconds = self.UpSeconds
 			r.CertificateExpires, r.Recent = cmp.Or(self.CertificateExpires, r.CertificateExpires), cmp.Or(r.Recent, self.Recent)
 			r.Full = r.Full || self.Full // heartbeats do not tell of a disk that refuses only long values
 			r.CatchingUp = status.Repair != nil && status.Repair.CatchingUp

@@ -13,15 +13,15 @@ func (o *Cluster) ComputeRates(prev *Cluster) {
 			seconds := o.fetchedAt.Sub(prev.fetchedAt).Seconds()
 			if before, after := old.Traffic, m.Traffic; before != nil && after != nil && after.At > before.At {
 				seconds = after.At - before.At
-				m.ErrorRate, m.P99 = float64(after.Errors-before.Errors)/seconds, p99(before, after)
+				m.ErrorRate, m.P99 = float64(after.Errors-before.Errors)/seconds, P99(before, after)
 			}
 			m.Rate = float64(m.Requests-old.Requests) / seconds
 		}
 	}
 }
 
-// p99 interpolates within a bucket, as Prometheus and the page do.
-func p99(before, after *apitypes.Traffic) float64 {
+// P99 interpolates within a bucket, as Prometheus does.
+func P99(before, after *apitypes.Traffic) float64 {
 	rank := 0.99 * float64(after.Requests-before.Requests)
 	if rank == 0 || len(before.Latency) != len(after.Latency) {
 		return 0

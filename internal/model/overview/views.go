@@ -104,15 +104,20 @@ func (o *Cluster) Age(f apitypes.Finding) time.Duration {
 	return max(o.Time.Sub(f.Since).Truncate(time.Second), time.Second)
 }
 
-// public returns the findings without the words that not every client may see.
 func public(findings []apitypes.Finding) []apitypes.Finding {
 	findings = slices.Clone(findings)
 	for i, f := range findings {
-		if c := checkOf(f); c.private {
-			findings[i] = apitypes.Finding{Code: f.Code, Severity: f.Severity, Node: f.Node, Since: f.Since, Text: c.Meaning, Step: c.Step}
-		}
+		findings[i] = Public(f)
 	}
 	return findings
+}
+
+// Public returns a finding without the words that not every client may see.
+func Public(f apitypes.Finding) apitypes.Finding {
+	if c := checkOf(f); c.private {
+		return apitypes.Finding{Code: f.Code, Severity: f.Severity, Node: f.Node, Since: f.Since, Text: c.Meaning, Step: c.Step}
+	}
+	return f
 }
 
 // trouble returns the warnings as one line, for the probe of a node that is ready. The probe adds its verdict, which
@@ -126,6 +131,17 @@ func trouble(findings []apitypes.Finding, self string) string {
 		}
 	}
 	return health.Join(texts...)
+}
+
+// RoutineDelay keeps a quick restart out of the log and the events.
+const RoutineDelay = 10 * time.Second
+
+// IsOfRequests reports whether a code tells how requests have fared.
+func IsOfRequests(code string) bool { return code == requestsFailing || code == requestsSlow }
+
+// IsOfSettings reports whether a code tells of settings and upkeep, which stay as they are until someone acts.
+func IsOfSettings(code string) bool {
+	return slices.ContainsFunc(settingChecks(), func(c Check) bool { return c.Code == code })
 }
 
 // IsRoutine reports whether a finding is no sign of a fault, unless it lasts.

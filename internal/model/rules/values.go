@@ -109,6 +109,19 @@ func FormatTTL(ttl time.Duration) (text string) {
 	return text
 }
 
+// FormatAge rounds a time to one unit, such as "41 s" or "18 min".
+func FormatAge(d time.Duration) string {
+	switch {
+	case d < 100*time.Second:
+		return fmt.Sprintf("%.0f s", max(d.Seconds(), 1))
+	case d < 100*time.Minute:
+		return fmt.Sprintf("%.0f min", d.Minutes())
+	case d < 2*day:
+		return fmt.Sprintf("%.1f h", d.Hours())
+	}
+	return fmt.Sprintf("%.0f days", d.Hours()/24)
+}
+
 // quotaMin is far above what a forgotten unit gives.
 const quotaMin = 16 << 10
 

@@ -69,7 +69,7 @@ func (ro *requestObserver) remember(ctx context.Context, state *requestContext, 
 	if s.Route == api.RouteReady || s.Route == api.RouteHealth || !slow && endedNormally(state.req, &s) {
 		return
 	}
-	r := apitypes.Request{Method: s.Method, Route: s.Route, Token: tokenOf(&s), Status: s.Status, Seconds: s.Elapsed.Seconds(), Slow: slow, Steps: steps}
+	r := apitypes.Request{Node: ro.selfName, Method: s.Method, Route: s.Route, Token: tokenOf(&s), Status: s.Status, Seconds: s.Elapsed.Seconds(), Slow: slow, Steps: steps}
 	if client, _ := api.ClientAddress(state.req); client.IsValid() {
 		r.Client = client.String()
 	}

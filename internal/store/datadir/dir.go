@@ -17,10 +17,11 @@ import (
 )
 
 const (
-	EtcdFolder   = "etcd"           // etcd's folder in the data directory
-	CertsFolder  = "certs"          // holds the CA and the certificate of a node that signs its own
-	SettingsFile = "estorajed.yaml" // written by init and join, on a machine without the package
-	lockName     = "lock"
+	EtcdFolder    = "etcd"           // etcd's folder in the data directory
+	CertsFolder   = "certs"          // holds the CA and the certificate of a node that signs its own
+	HistoryFolder = "history"        // holds events and traffic; see package timeline
+	SettingsFile  = "estorajed.yaml" // written by init and join, on a machine without the package
+	lockName      = "lock"
 )
 
 // An Error says why a data directory cannot be used, and what to do.

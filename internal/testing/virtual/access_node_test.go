@@ -111,7 +111,7 @@ func (r *accessRun) newProcess(in *incarnation) *process {
 		Name: name, Cluster: p, Disk: p, Tokens: p.tokens, Rules: &rules.Table{}, Apply: p.endStreams,
 		Now: func() (time.Time, bool) { return time.Now(), true },
 		Events: access.Events{
-			Changed: func(policy.Record, []string) {}, Unsaved: ignore,
+			Changed: func(access.Change) {}, Unsaved: ignore,
 			Lost:       func() { r.fail("%v has lost its policy", in.id) },
 			Unreadable: func(err error) { r.fail("%v cannot read a policy: %v", in.id, err) },
 		},

@@ -1,29 +1,51 @@
 // The cluster view. All sentences come from the node. Below the headline, they are those of 'estorajed status'.
 
-import { curl } from "./api.js";
+import { curl, getJSON } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, clock, count, countOf, date, duration, none, percent } from "./format.js";
 import { linksCard } from "./links.js";
+import { Poller } from "./poll.js";
 import { prefixesCard } from "./prefixes.js";
 import { nodeLabel, paletteOf, ringCard } from "./ring.js";
-import { trafficCard } from "./traffic.js";
-import { badge, card, command, icon, table, twoLines } from "./widgets.js";
+import { eventsCard, trafficCard } from "./traffic.js";
+import { badge, button, card, command, icon, table, twoLines } from "./widgets.js";
 
 const day = 86_400_000;
 
-export function clusterView() {
-  return { render };
+export function clusterView(draw) {
+  let period = "hour";
+  let past = { problem: "Loading…" }; // has the timeline and its period, or says why not
+  const load = async (signal) => ({ period, timeline: (await getJSON(`/_overview?graphs=${period}`, { signal })).timeline });
+  const poller = new Poller(load, (result, error) => {
+    past = { ...result, problem: error?.message ?? "The node that has answered runs a release without events and graphs." };
+    draw();
+  });
+  function choose(name) {
+    period = name;
+    poller.refresh();
+    draw();
+  }
+  return { render: (overview) => render(overview, past, period, choose), close: () => poller.stop() };
 }
 
-function render(overview) {
+function render(overview, { timeline, problem, period: shown }, period, choose) {
   const palette = paletteOf(overview.members);
+  const periods = h("div", { class: "switch", role: "group", "aria-label": "Period" },
+    ["hour", "day"].map((name) => button(`Last ${name}`, null, () => choose(name), { "aria-pressed": String(name === period) })));
+  const showDay = () => {
+    choose("day");
+    document.querySelector('[data-id="Traffic"]').scrollIntoView({ block: "center" });
+  };
   return [
     verdict(overview),
+    timeline?.trouble && h("div", { class: "notice warning past", "data-id": "past" }, icon("clock"),
+      h("div", { class: "spread" }, `The last day had trouble: ${timeline.trouble}.`, button("Show its events", null, showDay))),
     movesCard(overview),
     prefixesCard(overview),
     h("div", { class: "columns", "data-id": "columns" },
       ringCard(overview, palette),
-      h("div", { class: "stack" }, nodesCard(overview, palette), trafficCard(overview.members, palette))),
+      h("div", { class: "stack" }, nodesCard(overview, palette), trafficCard(overview.members, palette, timeline, problem, periods))),
+    eventsCard(timeline, shown, palette),
     linksCard(overview, palette),
     h("footer", null, h("p", { class: "muted" }, overview.etcd_summary, " ", overview.ring_summary),
       overview.backup_summary && h("p", { class: "muted", "data-id": "backup" }, overview.backup_summary), command(curl("/_overview"))),
@@ -61,7 +83,7 @@ function nodesCard({ members, node, partitions }, palette) {
     id: member.name,
     cells: [
       twoLines([nodeLabel(member.name, palette), member.name === node && h("span", { class: "tag" }, "this node")], [member.address, member.zone && ` · ${member.zone}`]),
-      twoLines(badge(severityOf(member), member.state_text), member.reason),
+      twoLines(badge(severityOf(member), member.state_text), member.reason ?? (member.up_seconds && `up for ${duration(member.up_seconds)}`)),
       twoLines(percent(partitions && member.partitions / partitions), `${count(member.partitions)} of ${count(partitions)}`),
       member.storage ? twoLines(count(member.storage.keys), bytes(member.storage.bytes)) : none,
       disk(member),

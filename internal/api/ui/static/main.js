@@ -12,7 +12,6 @@ import { nameOf } from "./path.js";
 import { Poller } from "./poll.js";
 import { requestsView } from "./requests.js";
 import { topView } from "./top.js";
-import { recordTraffic } from "./traffic.js";
 import { badge, button, icon, iconButton, placeholder } from "./widgets.js";
 
 const views = { cluster: clusterView, keys: keysView, top: topView, requests: requestsView, access: accessView };
@@ -40,7 +39,6 @@ function show(result, error) {
     session.grants = result.grants;
     overview = result.latest;
     answeredAt = Date.now();
-    recordTraffic(overview.members);
   }
   if (result && !view) navigate();
   else draw();

@@ -1,4 +1,4 @@
-// The requests view: the latest slow and failed requests of the node.
+// The requests view: the latest slow and failed requests of all nodes.
 
 import { curl, getJSON, session } from "./api.js";
 import { h } from "./dom.js";
@@ -15,27 +15,40 @@ const filters = {
   Refused: (request) => request.status >= 400 && !hasFailed(request),
 };
 
-const columns = [{ name: "Time" }, { name: "Status" }, { name: "Request" }, { name: "Duration", class: "number" }, { name: "Coordinator" }, { name: "Trace id" }];
+const rowsMax = 500;
+const columns = [{ name: "Time" }, { name: "Node" }, { name: "Status" }, { name: "Request" }, { name: "Duration", class: "number" }, { name: "Coordinator" }, { name: "Trace id" }];
 
 export function requestsView(draw) {
   let log = null;
   let problem = null;
   let filter = "All";
+  let node = ""; // all
   let isPaused = false; // in an outage, the rows would run away from the reader
   // Without the scope nothing is asked: each refusal would become an entry.
-  const load = async (signal) => (session.grants.metrics ? getJSON("/_requests", { signal }) : null);
+  const load = async (signal) => (session.grants.metrics ? getJSON("/_requests?all", { signal }) : null);
   const poller = new Poller(load, (result, error) => {
     if (isPaused) return;
     [log, problem] = [result, error];
     draw();
   });
 
+  const matching = (name) => log.requests.filter((request) => filters[name](request) && (!node || (request.node ?? log.node) === node));
+
+  function nodeChoice(members) {
+    const choose = (event) => {
+      node = event.target.value;
+      draw();
+    };
+    return h("select", { "aria-label": "Node", onchange: choose },
+      ["", ...members.map(({ name }) => name)].map((name) => h("option", { value: name, "data-id": name, selected: name === node }, name || "All nodes")));
+  }
+
   function filterButton(name) {
     const choose = () => {
       filter = name;
       draw();
     };
-    const label = `${name} ${count(log.requests.filter(filters[name]).length)}`;
+    const label = `${name} ${count(matching(name).length)}`;
     return button(label, null, choose, { "data-id": name, "aria-pressed": String(name === filter) });
   }
 
@@ -45,25 +58,29 @@ export function requestsView(draw) {
     draw();
   }
 
-  function render() {
+  function render({ members }) {
     if (!session.grants.metrics) {
       return h("section", { class: "card" }, placeholder("lock", "This token may not see requests",
         h("p", null, "They concern all keys, so they need a token that may read the metrics."),
         command("sudo estorajed token operator -metrics")));
     }
     if (!log) return problem && failure(problem);
-    const shown = log.requests.filter(filters[filter]);
+    const shown = matching(filter);
+    // Behind a balancer, an older node may have answered. It tells only of itself.
+    const isOlder = log.requests.some((request) => !request.node);
     return [
       h("div", { class: "spread" },
         h("div", null,
-          h("h1", null, `Slow and failed requests at ${log.node}`),
-          h("p", { class: "muted" }, `The latest since the node started; slow is over ${latency(log.slow_seconds)}. As in the log, a key appears only as its hash.`)),
+          h("h1", null, `Slow and failed requests${isOlder ? ` at ${log.node}` : ""}`),
+          h("p", { class: "muted" }, `The latest since each node started; slow is over ${latency(log.slow_seconds)}. As in the log, a key appears only as its hash.`,
+            log.missing && ` No answer from ${log.missing.join(", ")}.`, shown.length > rowsMax && ` The newest ${rowsMax} are shown.`)),
         h("div", { class: "actions" },
+          members.length > 1 && nodeChoice(members),
           h("div", { class: "switch", role: "group", "aria-label": "Filter" }, Object.keys(filters).map(filterButton)),
           button(isPaused ? "Paused: resume" : "Pause", null, togglePause, { "data-id": "pause", class: isPaused && "primary" }))),
-      h("section", { class: "card" }, shown.length > 0 ? table("requests", columns, shown.map(row)) :
+      h("section", { class: "card" }, shown.length > 0 ? table("requests", columns, shown.slice(0, rowsMax).map(row)) :
         placeholder("ok", filter === "All" ? "No request was slow, and none has failed" : `No ${filter.toLowerCase()} requests`, h("p", null, "New ones appear here by themselves."))),
-      h("footer", null, command(curl("/_requests"))),
+      h("footer", null, command(curl("/_requests?all"))),
     ];
   }
 
@@ -77,9 +94,10 @@ function step({ name, seconds, waited_for: nodes }) {
 function row(request) {
   const severity = hasFailed(request) ? "outage" : request.status >= 400 ? "warning" : "ok";
   return {
-    id: `${request.time} ${request.trace_id}`,
+    id: `${request.time} ${request.node} ${request.trace_id}`,
     cells: [
       h("time", { datetime: request.time, title: dateTime(request.time) }, Date.now() - new Date(request.time) < 12 * 3_600_000 ? clock(request.time) : dateTime(request.time)),
+      request.node ?? none,
       badge(severity, String(request.status)),
       [
         h("div", null, h("code", null, `${request.method} ${request.route}`), request.key_hash && h("span", { class: "muted" }, " key ", h("code", null, request.key_hash)),
