@@ -194,7 +194,7 @@ func testConfig(keys cas.Keys, rec *eventRecorder) Config {
 	c.Locate = func(key.Key) (apitypes.Placement, error) { return apitypes.Placement{}, nil }
 	c.List, c.Watcher = listPages(), stoppedWatcher{}
 	c.Overview = func(func(string) bool) *apitypes.Overview { return &apitypes.Overview{} }
-	c.RecentRequests = func() apitypes.RecentRequests { return apitypes.RecentRequests{} }
+	c.RecentRequests = func(bool) apitypes.RecentRequests { return apitypes.RecentRequests{} }
 	c.Commands = http.NotFoundHandler()
 	c.Status = func(func(string) bool) any { return 1 }
 	c.Remove = func(context.Context, string) (string, error) { return "it begins", nil }

@@ -23,7 +23,7 @@ func examplePath(pattern string) string {
 // here, so that opening a route takes a decision in two places.
 func TestEveryRouteIsGuarded(t *testing.T) {
 	needNoToken := []string{"/_health", "/_ready", "/_ui", "/_ui/*file", "OPTIONS /", "/_join"}
-	needNoScope := []string{"/_nodes_discovery", "/_nodes_discovery_plain", "/_cluster_status", "/_token", "/_overview", "/_top", "/_upkeep", "OPTIONS " + keyPattern, "PROPFIND /"}
+	needNoScope := []string{"/_nodes_discovery", "/_nodes_discovery_plain", "/_cluster_status", "/_token", "/_overview", "/_top", "/_events", "/_upkeep", "OPTIONS " + keyPattern, "PROPFIND /"}
 	events := new(eventRecorder)
 	c, bearer := configWithTokens(t, events,
 		token.Token{Name: "stranger", Read: token.Prefixes{"other/"}, Write: token.Prefixes{"other/"}},

@@ -38,7 +38,7 @@ func describeMoves(s *apitypes.Status, status rebalance.Status, name func(ring.N
 	}
 	for _, t := range status.Transfers {
 		s.Rebalance.Transfers = append(s.Rebalance.Transfers, apitypes.Transfer{
-			From: joinNames(t.From), To: joinNames(t.To), Partitions: t.Partitions, Reason: t.Reason, WaitReason: t.WaitReason,
+			From: joinNames(t.From), To: joinNames(t.To), Partitions: t.Partitions, Reason: t.Reason, WaitReason: t.WaitReason, InPlace: t.InPlace,
 		})
 		if t.InPlace {
 			s.Moves = append(s.Moves, health.Join(fmt.Sprintf("%s is copying the missing keys of %d partitions", name(t.To), t.Partitions), t.WaitReason))

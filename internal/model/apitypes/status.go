@@ -176,6 +176,7 @@ type Transfer struct {
 	Partitions int    `json:"partitions"`
 	Reason     string `json:"reason"`
 	WaitReason string `json:"waits,omitempty"`
+	InPlace    bool   `json:"-"` // the node only fills copies that it holds already
 }
 
 // Invites reports whether machines join with 'estorajed invite'.

@@ -51,7 +51,7 @@ func Merge(parts []Part, missing []string, now time.Time) *Merged {
 			e.judgeDown(absences, parts)
 		case e.isRoutine():
 			e.isRedundant = slices.ContainsFunc(absences, func(a *mergedEntry) bool { return (e.Node == "" || e.Node == a.Node) && a.covers(e) })
-		case e.Node == "" && e.Severity == apitypes.SeverityOutage && !overview.IsOfRequests(e.Code) && !e.wasSeenByMost(parts):
+		case e.Node == "" && e.Severity == apitypes.SeverityOutage && !overview.IsOfRequests(e.Code) && !e.wasSeenByMost(absences, parts):
 			e.Text += " at " + health.And(e.SeenBy)
 		}
 		if (e.isRoutine() || e.Code == restarted) && e.Seconds >= routineMax.Seconds() {
@@ -129,15 +129,21 @@ func (e *mergedEntry) absorbDown(absences []*mergedEntry) {
 // the others tell of that.
 func (e *mergedEntry) judgeDown(absences []*mergedEntry, parts []Part) {
 	hasTold := slices.ContainsFunc(parts, func(p Part) bool { return p.Node == e.Node && p.Since.Before(e.Time) })
-	if hasTold && !slices.ContainsFunc(absences, func(a *mergedEntry) bool { return a.isAbsence() && a.Node == e.Node && a.overlaps(e) }) {
-		e.Text, e.isRedundant = e.Node+" cannot be reached", !e.wasSeenByMost(parts)
+	if hasTold && !e.meetsAbsence(absences, e.Node) {
+		e.Text, e.isRedundant = e.Node+" cannot be reached", !e.wasSeenByMost(absences, parts)
 	}
 }
 
-// wasSeenByMost counts the other nodes whose parts reach back so far.
-func (e *mergedEntry) wasSeenByMost(parts []Part) bool {
-	able := slices.DeleteFunc(slices.Clone(parts), func(p Part) bool { return p.Node == e.Node || p.Since.After(e.Time) })
-	return 2*len(e.SeenBy) > len(able)
+// wasSeenByMost counts the other nodes that ran, and whose parts reach back so far.
+func (e *mergedEntry) wasSeenByMost(absences []*mergedEntry, parts []Part) bool {
+	others := slices.DeleteFunc(slices.Clone(parts), func(p Part) bool {
+		return p.Node == e.Node || slices.Contains(e.SeenBy, p.Node) || p.Since.After(e.Time) || e.meetsAbsence(absences, p.Node)
+	})
+	return len(e.SeenBy) > len(others)
+}
+
+func (e *mergedEntry) meetsAbsence(absences []*mergedEntry, node string) bool {
+	return slices.ContainsFunc(absences, func(a *mergedEntry) bool { return a.Node == node && a.isAbsence() && a.overlaps(e) })
 }
 
 func (e *mergedEntry) isRoutine() bool { return overview.IsRoutine(apitypes.Finding{Code: e.Code}) }

@@ -48,7 +48,7 @@ func (e *Entry) isAbsence() bool {
 func (r *Recorder) absenceAfter(last point, now time.Time) Entry {
 	e := newEntry(restarted, r.config.Name, "restarted")
 	switch e.Time = last.time(); {
-	case last.Start == 0 || uint64(last.Start)+1 != r.config.Start: // another release may have run since
+	case !r.files.hasTraffic || uint64(last.Start)+1 != r.config.Start: // the ending is lost, or another release has run since
 		e.Code, e.Text, e.Time = started, "started, with version "+r.config.Version, now
 	case last.Ending == running:
 		e.Code, e.Text, e.Severity = crashed, "crashed", apitypes.SeverityWarning
@@ -128,11 +128,15 @@ func (r *Recorder) downNodes(o *overview.Cluster, now time.Time) (entries []Entr
 
 func movesOf(o *overview.Cluster, now time.Time) []Entry {
 	b := o.Rebalance
-	if b == nil || b.Left == 0 || len(b.Transfers) == 0 || b.Hold != "" || !o.Etcd.Connected { // without etcd, nothing moves
+	if b == nil || b.Hold != "" || !o.Etcd.Connected { // without etcd, nothing moves
 		return nil
 	}
-	largest, where := b.Transfers[0], ""
-	if largest.To != "" && !slices.ContainsFunc(b.Transfers, func(t apitypes.Transfer) bool { return t.To != largest.To }) {
+	transfers := slices.DeleteFunc(slices.Clone(b.Transfers), func(t apitypes.Transfer) bool { return t.InPlace })
+	if len(transfers) == 0 {
+		return nil
+	}
+	largest, where := transfers[0], ""
+	if largest.To != "" && !slices.ContainsFunc(transfers, func(t apitypes.Transfer) bool { return t.To != largest.To }) {
 		where = " to " + largest.To
 	}
 	e := newEntry(moves, "", fmt.Sprintf("%d of %d partitions are moving%s, because %s", min(b.Done+b.Left, o.Partitions), o.Partitions, where, largest.Reason))
@@ -169,7 +173,7 @@ func (r *Recorder) NoteView(prev, next *cluster.View) {
 	}
 	if b := next.Upkeep.Backup; b != nil {
 		e := newEntry(backup, "", "a backup was verified")
-		e.Private = fmt.Sprintf("%s: %s:%s, with %d keys", e.Text, b.Host, b.Path, b.Keys)
+		e.Private = fmt.Sprintf("%s: %s:%s (keys: %d)", e.Text, b.Host, b.Path, b.Keys)
 		note(e, b.Verified, b.Verified.Unix())
 	}
 }

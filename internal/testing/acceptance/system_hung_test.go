@@ -69,9 +69,11 @@ func TestSystemNodeWithHungDiskLeavesTheRotation(t *testing.T) {
 	poll.Until(t, unfitTimeout, func() error {
 		return c.try("plan stop node_2", 1, "disk does not answer: node_3")
 	})
+	c.node(2).awaitEvents(`node_3  the disk of node_3 does not answer, for \d+ s so far$`, "!No answer")
 
 	thaw()
 	poll.Until(t, unfitTimeout, func() error { return c.try("plan stop node_2", 0, "may be stopped") })
+	c.node(2).awaitEvents(`node_3  the disk of node_3 did not answer, for \d+ s$`)
 	c.Nodes[1].Kill()
 	requireStatus(t, http.StatusOK)(hung.Put(t.Context(), "k", "after"))
 }
@@ -139,6 +141,10 @@ func TestSystemNodeThatStartsOnAFullDiskLeavesTheRotation(t *testing.T) {
 	c.launch(2)
 	full := c.client(2, 1)
 	awaitUnready(t, full, "so full")
+	c.node(2).stop()
+	c.launch(2)
+	awaitUnready(t, full, "so full")
+	c.node(2).awaitEvents("node_3  restarted", "!crashed")
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}

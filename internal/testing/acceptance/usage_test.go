@@ -4,9 +4,11 @@ import (
 	"archive/tar"
 	"compress/gzip"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -25,7 +27,9 @@ func (n testNode) sendAs(token, from, path, body string) (status int, answer str
 	n.t.Helper()
 	c := harness.NewClient(n, 0).API
 	defer c.CloseIdleConnections()
-	r := client.Request{Path: path, Header: http.Header{"Authorization": {"Bearer " + token}, "X-Forwarded-For": {from}}}
+	path, rawQuery, _ := strings.Cut(path, "?")
+	query, _ := url.ParseQuery(rawQuery)
+	r := client.Request{Path: path, Query: query, Header: http.Header{"Authorization": {"Bearer " + token}, "X-Forwarded-For": {from}}}
 	if body != "" {
 		r.Method, r.Body = http.MethodPut, strings.NewReader(body)
 	}
@@ -40,12 +44,20 @@ func (n testNode) sendAs(token, from, path, body string) (status int, answer str
 
 func wantMatches(t *testing.T, text string, patterns ...string) {
 	t.Helper()
+	if err := checkMatches(text, patterns...); err != nil {
+		t.Error(err)
+	}
+}
+
+// checkMatches wants no match of a pattern that begins with "!".
+func checkMatches(text string, patterns ...string) (err error) {
 	for _, pattern := range patterns {
 		pattern, isUnwanted := strings.CutPrefix(pattern, "!")
 		if regexp.MustCompile("(?m)"+pattern).MatchString(text) == isUnwanted {
-			t.Errorf("want a match of %s to be %v in:\n%s", pattern, !isUnwanted, text)
+			err = errors.Join(err, fmt.Errorf("want a match of %s to be %v in:\n%s", pattern, !isUnwanted, text))
 		}
 	}
+	return err
 }
 
 func TestClusterTellsWhoUsesIt(t *testing.T) {

@@ -104,7 +104,7 @@ func TestFiveNodes(t *testing.T) {
 		}
 		p.until(`parseFloat(document.querySelector(%s).textContent) > 0`, `.traffic tr[data-id="`+name+`"] .graph span`)
 	}
-	p.until(`(([, n, unit]) => unit === "min" || n >= %s)(document.querySelector('[data-id="Traffic"] header').textContent.match(/last (\d+) (\w+)/))`, *graphSeconds)
+	p.until(`(([, n, unit]) => unit === "min" || n >= %s)(document.querySelector(".nodes").innerText.match(/up for (\d+) (\w+)/))`, *graphSeconds)
 	p.until(`document.querySelectorAll(".links td.ok").length === 20`)
 	p.look("five-healthy")
 	p.click("nav a", "Top")
@@ -158,7 +158,7 @@ func TestFiveNodes(t *testing.T) {
 	p.until(`document.querySelector('.traffic tr[data-id="node_1"] .graph.outage')`)
 	p.look("five-outage")
 	stopLoad() // its failures would push the next one out of the buffer
-	showsFailedRequest(p, nodeOf(t, first))
+	showsFailedRequest(p, nodeOf(t, c.Nodes[1]))
 
 	p.click("nav a", "Cluster")
 	check(t, first.Freeze(t.Context()))
@@ -172,7 +172,7 @@ func TestFiveNodes(t *testing.T) {
 	p.look("five-own-node-dead")
 }
 
-// showsFailedRequest checks the other views during an outage of some partitions.
+// showsFailedRequest checks the other views during an outage of some partitions. n does not serve the page.
 func showsFailedRequest(p *tab, n *node) {
 	p.t.Helper()
 	var failed harness.Response

@@ -36,6 +36,8 @@ function render(overview, { timeline, problem, period: shown }, period, choose) 
     choose("day");
     document.querySelector('[data-id="Traffic"]').scrollIntoView({ block: "center" });
   };
+  const traffic = trafficCard(overview.members, palette, timeline, problem, periods);
+  const fitsBesideRing = overview.members.length <= 5;
   return [
     verdict(overview),
     timeline?.trouble && h("div", { class: "notice warning past", "data-id": "past" }, icon("clock"),
@@ -44,7 +46,8 @@ function render(overview, { timeline, problem, period: shown }, period, choose) 
     prefixesCard(overview),
     h("div", { class: "columns", "data-id": "columns" },
       ringCard(overview, palette),
-      h("div", { class: "stack" }, nodesCard(overview, palette), trafficCard(overview.members, palette, timeline, problem, periods))),
+      h("div", { class: "stack" }, nodesCard(overview, palette), fitsBesideRing && traffic)),
+    !fitsBesideRing && traffic,
     eventsCard(timeline, shown, palette),
     linksCard(overview, palette),
     h("footer", null, h("p", { class: "muted" }, overview.etcd_summary, " ", overview.ring_summary),

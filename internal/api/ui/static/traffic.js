@@ -7,6 +7,7 @@ import { badge, card, command, table } from "./widgets.js";
 
 const [width, height] = [360, 100]; // of a graph's coordinates
 const sharedHeight = 170; // in pixels; the fewer nodes, the taller their graphs
+const minSpan = 120_000;
 const eventsMax = 200; // in the list
 
 const measures = [
@@ -26,9 +27,12 @@ const toneOf = ({ severity }) => (severity === "notice" ? "info" : severity);
 // trafficCard shows the timeline, or else the text of its problem. controls choose the period.
 export function trafficCard(members, palette, timeline, problem, controls) {
   if (!timeline) return card("Traffic", controls, h("p", { class: "muted" }, problem));
-  const [from, to] = [timeline.since, timeline.time].map(Date.parse);
-  const scale = { x: (time) => Math.min(Math.max((width * (time - from)) / (to - from), 0), width), pixels: Math.max(Math.round(sharedHeight / members.length) - 4, 30) };
   const points = members.map(({ name }) => measures.map((measure) => pointsOf(timeline.traffic?.[name], measure)));
+  const [since, to] = [timeline.since, timeline.time].map(Date.parse);
+  // A cluster that is younger than the period fills the graphs all the same.
+  const firsts = [timeline.events[0] && Date.parse(timeline.events[0].time), ...points.map(([row]) => row.find(({ value }) => value !== undefined)?.time)];
+  const from = Math.max(since, Math.min(to - minSpan, ...firsts.filter(Boolean)));
+  const scale = { x: (time) => Math.min(Math.max((width * (time - from)) / (to - from), 0), width), pixels: Math.max(Math.round(sharedHeight / members.length) - 4, 30) };
   // All nodes share a scale, so that their graphs can be compared.
   const tops = measures.map((_, j) => points.flatMap((row) => row[j]).reduce((top, { value }) => Math.max(top, value ?? 0), 0));
   const rows = members.map(({ name }, i) => {
@@ -37,7 +41,7 @@ export function trafficCard(members, palette, timeline, problem, controls) {
     return { id: name, class: palette(name), cells: [label, ...measures.map((measure, j) => graph(points[i][j], measure, tops[j], scale, marks()))] };
   });
   const axis = () => h("div", { class: "axis muted" }, [from, (from + to) / 2].map((time) => h("span", null, clock(time).slice(0, 5))), h("span", null, "now"));
-  const columns = measures.map(({ name, format }, j) => ({ name, remark: tops[j] > 0 && `, up to ${format(tops[j])}` }));
+  const columns = measures.map(({ name, format }, j) => ({ name: tops[j] > 0 ? `${name}, up to ${format(tops[j])}` : name }));
   return card("Traffic", controls, table("traffic", [{ name: "Node" }, ...columns], [...rows, { id: "", class: "times", cells: [null, ...measures.map(axis)] }]));
 }
 

@@ -67,7 +67,7 @@ export function placeholder(symbol, title, ...content) {
 // table lays out rows of {id, cells, class}. Each cell repeats its column's name, for the layout on a phone.
 export function table(name, columns, rows) {
   return h("table", { class: name },
-    h("thead", null, h("tr", null, columns.map((column) => h("th", { scope: "col", class: column.class }, column.name, column.remark)))),
+    h("thead", null, h("tr", null, columns.map((column) => h("th", { scope: "col", class: column.class }, column.name)))),
     h("tbody", null, rows.map((row) => h("tr", { "data-id": row.id, class: row.class },
       row.cells.map((cell, i) => h("td", { class: columns[i].class, "data-label": columns[i].name }, cell))))));
 }

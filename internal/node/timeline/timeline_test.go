@@ -1,0 +1,369 @@
+package timeline
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/estorajed/estorajed/internal/access"
+	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/model/apitypes"
+	"github.com/estorajed/estorajed/internal/model/health"
+	"github.com/estorajed/estorajed/internal/model/overview"
+)
+
+// A night runs the recorders of a cluster by a clock of its own.
+type night struct {
+	t       *testing.T
+	now     time.Time
+	nodes   []*simNode
+	tick    time.Duration
+	isCut   func(from, to string) bool
+	finding func(witness string) []apitypes.Finding
+}
+
+type simNode struct {
+	*Recorder // nil while the node is down
+	name      string
+	folder    string
+	start     uint64
+	state     health.State
+	counts    apitypes.Traffic
+	heardAt   map[string]time.Time
+	savedAt   time.Time
+}
+
+func newNight(t *testing.T, size int) *night {
+	n := &night{t: t, now: time.Date(2027, 1, 4, 2, 0, 0, 0, time.UTC), tick: time.Second}
+	for i := range size {
+		n.nodes = append(n.nodes, &simNode{name: fmt.Sprint("h", i+1), folder: filepath.Join(t.TempDir(), "history")})
+		n.start(i + 1)
+	}
+	n.pass(time.Minute)
+	return n
+}
+
+func (n *night) start(number int) {
+	s := n.nodes[number-1]
+	s.start, s.state, s.heardAt = s.start+1, health.Serving, map[string]time.Time{}
+	s.counts = apitypes.Traffic{Latency: []apitypes.Bucket{{Seconds: 0.01}, {Seconds: 1}}}
+	s.Recorder = Open(Config{
+		Folder: s.folder, Name: s.name, Start: s.start, Version: "0.7", Now: func() time.Time { return n.now },
+		Traffic: func() apitypes.Traffic { c := s.counts; c.Latency = slices.Clone(c.Latency); return c },
+	})
+	n.save(s)
+}
+
+func (n *night) save(s *simNode) {
+	if err := s.save(); err != nil {
+		n.t.Fatal(err)
+	}
+	s.savedAt = n.now
+}
+
+func (n *night) crash(number int) { n.nodes[number-1].Recorder = nil }
+
+func (n *night) stop(number int) {
+	s := n.nodes[number-1]
+	s.state = health.Draining
+	n.pass(3 * time.Second)
+	s.traffic.finish(false)
+	n.save(s)
+	s.Recorder = nil
+}
+
+func (n *night) pass(d time.Duration) {
+	for end := n.now.Add(d); n.now.Before(end); {
+		n.now = n.now.Add(n.tick)
+		for _, s := range n.nodes {
+			if s.Recorder == nil {
+				continue
+			}
+			s.counts.At += n.tick.Seconds()
+			if s.Observe(n.seenBy(s)); n.now.Sub(s.savedAt) >= saveMax {
+				n.save(s)
+			}
+		}
+	}
+}
+
+func (n *night) seenBy(s *simNode) *overview.Cluster {
+	o := &overview.Cluster{Status: apitypes.Status{Node: s.name, Time: n.now}}
+	for _, other := range n.nodes {
+		m := apitypes.Member{Node: apitypes.Node{Name: other.name}, State: other.state}
+		isHeard := other == s || other.Recorder != nil && (n.isCut == nil || !n.isCut(s.name, other.name))
+		if isHeard || s.heardAt[other.name].IsZero() {
+			s.heardAt[other.name] = n.now
+		}
+		if !isHeard {
+			m.State, m.DownSeconds = health.Down, n.now.Sub(s.heardAt[other.name]).Seconds()
+		}
+		o.Members = append(o.Members, overview.Member{Member: m})
+	}
+	if n.finding != nil {
+		o.Findings = n.finding(s.name)
+	}
+	return o
+}
+
+// find lets all nodes see a finding for a while.
+func (n *night) find(d time.Duration, f apitypes.Finding) {
+	if f.Since = n.now; f.Severity == "" {
+		f.Severity = apitypes.SeverityWarning
+	}
+	n.finding = func(string) []apitypes.Finding { return []apitypes.Finding{f} }
+	n.pass(d)
+	n.finding = nil
+	n.pass(n.tick)
+}
+
+func (n *night) timeline(viewer apitypes.Viewer) apitypes.Timeline {
+	var parts []Part
+	for _, s := range n.nodes {
+		if s.Recorder != nil {
+			parts = append(parts, s.Part(Kept))
+		}
+	}
+	return Merge(parts, nil, n.now).For(viewer, Kept)
+}
+
+// lines leaves out the first starts.
+func (n *night) lines(viewer apitypes.Viewer) (lines []string) {
+	for _, e := range n.timeline(viewer).Events {
+		if e.Code != started || e.Time.Format(time.TimeOnly) != "02:00:00" {
+			lines = append(lines, strings.Join(strings.Fields(e.Time.Format(time.TimeOnly)+" "+e.Node+" "+e.Text), " "))
+		}
+	}
+	return lines
+}
+
+func (n *night) want(viewer apitypes.Viewer, lines ...string) {
+	n.t.Helper()
+	if diff := cmp.Diff(lines, n.lines(viewer)); diff != "" {
+		n.t.Errorf("the events (-want +got):\n%s", diff)
+	}
+}
+
+func TestNights(t *testing.T) {
+	const s = time.Second
+	slowDisk := apitypes.Finding{Code: "slow_disk", Node: "h3", Text: "h3's disk takes 1.2 s for a sync", Size: 1.2}
+	for _, tc := range []struct {
+		name    string
+		size    int
+		story   func(n *night)
+		want    []string
+		trouble string
+	}{
+		{"first starts are no trouble", 3, func(*night) {}, nil, ""},
+		{
+			"the others know when a node has crashed", 3,
+			func(n *night) { n.pass(7 * s); n.crash(3); n.pass(41 * s); n.start(3); n.pass(time.Hour) },
+			[]string{"02:01:07 h3 crashed, and was down for 41 s"}, "1 crash, until 60 min ago",
+		},
+		{
+			"a lone node knows only its last write", 1,
+			func(n *night) { n.crash(1); n.pass(5 * s); n.start(1); n.pass(s) },
+			[]string{"02:00:50 h1 crashed, and was down for at most 15 s"}, "1 crash, until 1 s ago",
+		},
+		{
+			"an orderly restart is no trouble", 3,
+			func(n *night) { n.stop(2); n.pass(20 * s); n.start(2); n.pass(s) },
+			[]string{"02:01:03 h2 restarted, and was down for 20 s"}, "",
+		},
+		{
+			"a long stop is trouble", 3,
+			func(n *night) { n.stop(2); n.pass(20 * time.Minute) },
+			[]string{"02:01:03 h2 is stopped, for 20 min so far"}, "1 warning, until now",
+		},
+		{
+			"the survivors tell of a dead node, also across their restarts", 3,
+			func(n *night) {
+				n.crash(3)
+				for _, i := range []int{1, 2} {
+					n.pass(time.Minute)
+					n.stop(i)
+					n.start(i)
+				}
+				n.pass(10 * time.Minute)
+			},
+			[]string{"02:01:00 h3 is down, for 12 min so far", "02:02:03 h1 restarted, and was down for 1 s", "02:03:06 h2 restarted, and was down for 1 s"},
+			"1 warning, until now",
+		},
+		{
+			"a node that is cut off is not believed", 5,
+			func(n *night) {
+				since := n.now
+				n.isCut = func(from, to string) bool { return from == "h3" || to == "h3" }
+				n.finding = func(witness string) []apitypes.Finding {
+					return map[string][]apitypes.Finding{"h3": {{Code: "keys_unavailable", Severity: apitypes.SeverityOutage, Since: since, Text: "no keys are served"}}}[witness]
+				}
+				n.pass(30 * s)
+				n.isCut, n.finding = nil, nil
+				n.pass(s)
+			},
+			[]string{"02:01:00 no keys were served at h3, for 30 s", "02:01:00 h3 could not be reached, for 30 s"}, "1 outage, 1 warning, until 1 s ago",
+		},
+		{
+			"the last node is believed once the others have told of their crashes", 3,
+			func(n *night) {
+				n.crash(2)
+				n.crash(3)
+				n.find(29*s, apitypes.Finding{Code: "keys_unavailable", Severity: apitypes.SeverityOutage, Text: "no keys are served"})
+				n.start(2)
+				n.start(3)
+				n.pass(s)
+			},
+			[]string{"02:01:00 no keys were served, for 29 s", "02:01:00 h2 crashed, and was down for 30 s", "02:01:00 h3 crashed, and was down for 30 s"},
+			"1 outage, 2 crashes, until 1 s ago",
+		},
+		{
+			"a finding is one line, in its worst words", 3,
+			func(n *night) {
+				f, since := slowDisk, n.now
+				n.finding = func(string) []apitypes.Finding {
+					if f.Since, f.Severity = since, apitypes.SeverityWarning; n.now.Sub(since) > time.Minute {
+						f.Text, f.Size = "h3's disk takes 0.4 s for a sync", 0.4
+					}
+					return []apitypes.Finding{f}
+				}
+				n.pass(18 * time.Minute)
+				n.finding = nil
+				n.pass(25 * time.Hour)
+			},
+			[]string{"02:01:00 h3 disk took 1.2 s for a sync, for 18 min"}, "",
+		},
+		{
+			"a crash loop is counted", 3,
+			func(n *night) {
+				for range 100 {
+					n.crash(3)
+					n.pass(6 * s)
+					n.start(3)
+					n.pass(6 * s)
+					n.save(n.nodes[2])
+				}
+			},
+			[]string{
+				"02:01:00 h3 crashed, and was down for 6 s", "02:01:12 h3 crashed, and was down for 6 s", "02:01:24 h3 crashed, and was down for 6 s",
+				"02:01:36 h3 crashed 97 times in 19 min", "02:01:36 h3 was down, for 10 min (97 times in 19 min)",
+			},
+			"100 crashes, 1 warning, until 6 s ago",
+		},
+		{
+			"what an absence brings about has no line", 3,
+			func(n *night) {
+				n.crash(3)
+				n.find(30*s, apitypes.Finding{Code: "copies_missing", Text: "some keys lack a copy"})
+				n.start(3)
+				n.pass(s)
+			},
+			[]string{"02:01:00 h3 crashed, and was down for 31 s"}, "1 crash, until 1 s ago",
+		},
+		{
+			"a standing warning outlasts a restart, and is no incident", 1,
+			func(n *night) {
+				f := apitypes.Finding{Code: "open_node", Severity: apitypes.SeverityWarning, Node: "h1", Since: n.now, Text: "anyone can use h1"}
+				n.finding = func(string) []apitypes.Finding { return []apitypes.Finding{f} }
+				n.stop(1)
+				n.pass(7 * s)
+				n.start(1)
+				n.pass(50 * s)
+			},
+			[]string{"02:01:00 h1 anyone can use h1, for 60 s so far", "02:01:03 h1 restarted, and was down for 7 s"}, "",
+		},
+		{
+			"a node knows nothing of the runs of another release", 1,
+			func(n *night) { n.crash(1); n.nodes[0].start++; n.pass(time.Hour); n.start(1); n.pass(s) },
+			[]string{"03:01:00 h1 started, with version 0.7"}, "",
+		},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			n := newNight(t, tc.size)
+			tc.story(n)
+			n.want(apitypes.Viewer{}, tc.want...)
+			if got := n.timeline(apitypes.Viewer{}).Trouble; got != tc.trouble {
+				t.Errorf("the trouble is %q, want %q", got, tc.trouble)
+			}
+		})
+	}
+}
+
+func TestChangesStandOnceHoweverLateANodeLearnsOfThem(t *testing.T) {
+	n := newNight(t, 2)
+	before := &cluster.View{Members: []cluster.Member{{Node: 1, Name: "h1", Version: "0.6", Level: 99}, {Node: 2, Name: "h2"}, {Node: 3, Name: "h3"}, {Node: 4, Name: "h4"}}}
+	after := &cluster.View{
+		Members:   []cluster.Member{{Node: 1, Name: "h1", Version: "0.7", Level: 99}, {Node: 5, Name: "h2"}, {Node: 6, Name: "h5"}},
+		Forgotten: []string{"h4"}, Rescue: cluster.RescueID{Time: n.now.Add(-time.Second).UnixNano()}, Upkeep: apitypes.Upkeep{RestoredFrom: "00"},
+	}
+	for _, s := range n.nodes {
+		s.NoteView(before, after)
+		s.NoteView(after, after)
+		n.pass(time.Hour)
+	}
+	n.want(apitypes.Viewer{},
+		"02:00:59 etcd was rebuilt by 'estorajed rescue'", "02:01:00 the keys of a backup were loaded by 'estorajed recover'",
+		"02:01:00 h1 changed from version "+versionOf(before.Members[0])+" to "+versionOf(after.Members[0]),
+		"02:01:00 h2 joined the cluster with a new disk, in place of the former h2",
+		"02:01:00 h3 was removed from the cluster", "02:01:00 h4 was given up as lost", "02:01:00 h5 joined the cluster")
+}
+
+func (n *night) change(by string, before uint64, summary ...string) access.Change {
+	return access.Change{Record: policy.Record{Serial: uint64(n.now.UnixMilli()), By: by}, Before: before, Summary: summary}
+}
+
+func TestNobodyIsBlamedForTheChangesOfOthers(t *testing.T) {
+	n := newNight(t, 2)
+	n.nodes[0].NotePolicy(n.change("admin", 1, "token ci added", "token shop removed"))
+	n.nodes[1].NotePolicy(n.change("admin", 2, "token ci added"))
+	late := n.change("@h2", 1, "token ci added", "token job added")
+	n.pass(time.Hour)
+	n.nodes[0].NotePolicy(late)
+	n.want(apitypes.Viewer{Admin: true}, "02:01:00 policy changed by token admin: token ci added")
+}
+
+func TestViewersSeeOnlyTheirDetails(t *testing.T) {
+	n := newNight(t, 1)
+	n.nodes[0].NotePolicy(n.change("@h1", 1, "token ci added"))
+	view := &cluster.View{Upkeep: apitypes.Upkeep{Backup: &apitypes.Backup{Verified: n.now, Host: "h9", Path: "/b.tar", Keys: 7}}}
+	n.nodes[0].NoteView(view, view)
+	n.find(time.Minute, apitypes.Finding{Code: "quota_used", Text: `"secret/" has used 95 % of its quota`})
+	backup, policy, quota := "02:01:00 a backup was verified", "02:01:00 policy changed", "02:01:00 a prefix had used 90 % of its quota, or more, for 60 s"
+	n.want(apitypes.Viewer{}, backup, policy, quota)
+	n.want(apitypes.Viewer{Admin: true}, backup, policy+" by a command on h1: token ci added", quota)
+	n.want(apitypes.Viewer{ReadsAll: true}, backup+": h9:/b.tar (keys: 7)", policy, `02:01:00 "secret/" had used 95 % of its quota, for 60 s`)
+}
+
+func TestTimeWithoutDataIsAGap(t *testing.T) {
+	n := newNight(t, 1)
+	s := n.nodes[0]
+	s.counts.Requests, s.counts.Errors, s.counts.Latency[0].Count, s.counts.Latency[1].Count = 100, 3, 98, 100
+	n.pass(9 * time.Second)
+	n.save(s)
+	n.crash(1)
+	n.pass(31 * time.Second)
+	n.start(1)
+	n.pass(19 * time.Second)
+	last := func(period time.Duration, steps int) string {
+		got, from := s.Part(period).Traffic, seriesMax-steps
+		return fmt.Sprint(got.From.Add(time.Duration(float64(from)*got.StepSeconds)*time.Second).Format(time.TimeOnly), got.Seconds[from:], got.Requests[from:], got.Errors[from:], got.P99[from:])
+	}
+	if got, want := last(time.Hour, 6), "02:01:00[10 0 0 0 9 10] [100 0 0 0 0 0] [3 0 0 0 0 0] [0.505 0 0 0 0 0]"; got != want {
+		t.Errorf("the hour ends with %s, want %s", got, want)
+	}
+	if got, want := last(day, 2), "01:56:00[0 88] [0 100] [0 3] [0 0.505]"; got != want {
+		t.Errorf("the day ends with %s, want %s", got, want)
+	}
+	n.crash(1)
+	n.now = n.now.Add(day - time.Minute)
+	n.start(1)
+	if n.pass(2 * time.Minute); slices.Max(s.Part(day).Traffic.Requests) != 0 {
+		t.Error("the requests of yesterday count for today")
+	}
+}
