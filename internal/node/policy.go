@@ -27,7 +27,9 @@ func (n *Node) initPolicy() {
 		Events: access.Events{
 			Changed: func(c access.Change) {
 				cmp.Or(n.config.AuditLogger, n.logger).Info("the policy has changed", "token", c.By, "serial", c.Serial, "changes", fmt.Sprintf("%.4000s", strings.Join(c.Diff, "; ")))
-				n.timeline.NotePolicy(c)
+				if n.serving() { // a starting node learns of many changes at once
+					n.timeline.NotePolicy(c)
+				}
 			},
 			Lost: func() {
 				n.logger.Error("the file 'policy' in the data directory is damaged or missing; only root has access until the node has learned the tokens again")

@@ -3,7 +3,7 @@
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
 	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -require-tokens -open-metrics -allow-origin -allow-host -site-host -max-value-size -cache-size -partitions -scrub-period -repair-rate -expire -quota -keep -audit -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -secret -await-restore -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
-	local i next='get put ls stat cp rm health status top report explain du watch export import verify record delete expire versions restore recover destroy init join invite secret print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version'
+	local i next='get put ls stat cp rm health status events top report explain du watch export import verify record delete expire versions restore recover destroy init join invite secret print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
@@ -31,7 +31,7 @@ _estorajed() {
 	-to) compopt -o dirnames; return ;;
 	-policy) compopt -o default; return ;;
 	-update) compopt -o default; return ;;
-	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -allow-host | -site-host | -max-value-size | -cache-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -keep | -audit | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -if-match | -url | -into | -ttl | -type | -prefix | -key | -except | -links | -code-page | -at | -read | -write | -like | -drop | -wait | -conflict-exit-code) return ;;
+	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -allow-host | -site-host | -max-value-size | -cache-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -keep | -audit | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -if-match | -url | -into | -ttl | -type | -since | -prefix | -key | -except | -links | -code-page | -at | -read | -write | -like | -drop | -wait | -conflict-exit-code) return ;;
 	esac
 	# Flags may stand before the command.
 	for ((i = 1; i < COMP_CWORD; i++)); do
@@ -44,6 +44,7 @@ _estorajed() {
 		rm) flags+=' -f -if-match -escaped -url -cacert -token-from' next='' ;;
 		health) flags+=' -settled -url -cacert -token-from' next='' ;;
 		status) flags+=' -watch -json -url -cacert -token-from' next='' ;;
+		events) flags+=' -since -json -url -cacert -token-from' next='' ;;
 		top) flags+=' -watch -json -url -cacert -token-from' next='' ;;
 		report) flags+=' -url -cacert -token-from' next='' ;;
 		explain) flags+=' -json -url -cacert -token-from' next='' ;;
@@ -84,7 +85,7 @@ _estorajed() {
 		rescue) flags+=' -rejoin -yes' next='' ;;
 		lock) flags+=' -ttl -wait -conflict-exit-code -url -cacert -token-from' next='' ;;
 		load) flags+=' -url -cacert -token-from' next='' ;;
-		help) flags+='' next='get put ls stat cp rm health status top report explain du watch export import verify record delete expire versions restore recover destroy init join invite secret print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version flags all' ;;
+		help) flags+='' next='get put ls stat cp rm health status events top report explain du watch export import verify record delete expire versions restore recover destroy init join invite secret print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version flags all' ;;
 		version) flags+='' next='' ;;
 		*) continue ;;
 		esac

@@ -164,22 +164,26 @@ func TestNights(t *testing.T) {
 		{
 			"the others know when a node has crashed", 3,
 			func(n *night) { n.pass(7 * s); n.crash(3); n.pass(41 * s); n.start(3); n.pass(time.Hour) },
-			[]string{"02:01:07 h3 crashed, and was down for 41 s"}, "1 crash, until 60 min ago",
+			[]string{"02:01:07 h3 crashed, and was down for 41 s"},
+			"1 crash, until 60 min ago",
 		},
 		{
 			"a lone node knows only its last write", 1,
 			func(n *night) { n.crash(1); n.pass(5 * s); n.start(1); n.pass(s) },
-			[]string{"02:00:50 h1 crashed, and was down for at most 15 s"}, "1 crash, until 1 s ago",
+			[]string{"02:00:50 h1 crashed, and was down for at most 15 s"},
+			"1 crash, until 1 s ago",
 		},
 		{
 			"an orderly restart is no trouble", 3,
 			func(n *night) { n.stop(2); n.pass(20 * s); n.start(2); n.pass(s) },
-			[]string{"02:01:03 h2 restarted, and was down for 20 s"}, "",
+			[]string{"02:01:03 h2 restarted, and was down for 20 s"},
+			"",
 		},
 		{
 			"a long stop is trouble", 3,
 			func(n *night) { n.stop(2); n.pass(20 * time.Minute) },
-			[]string{"02:01:03 h2 is stopped, for 20 min so far"}, "1 warning, until now",
+			[]string{"02:01:03 h2 is stopped, for 20 min so far"},
+			"1 warning, until now",
 		},
 		{
 			"the survivors tell of a dead node, also across their restarts", 3,
@@ -207,7 +211,8 @@ func TestNights(t *testing.T) {
 				n.isCut, n.finding = nil, nil
 				n.pass(s)
 			},
-			[]string{"02:01:00 no keys were served at h3, for 30 s", "02:01:00 h3 could not be reached, for 30 s"}, "1 outage, 1 warning, until 1 s ago",
+			[]string{"02:01:00 no keys were served at h3, for 30 s", "02:01:00 h3 could not be reached, for 30 s"},
+			"1 outage, 1 warning, until 1 s ago",
 		},
 		{
 			"the last node is believed once the others have told of their crashes", 3,
@@ -236,7 +241,8 @@ func TestNights(t *testing.T) {
 				n.finding = nil
 				n.pass(25 * time.Hour)
 			},
-			[]string{"02:01:00 h3 disk took 1.2 s for a sync, for 18 min"}, "",
+			[]string{"02:01:00 h3 disk took 1.2 s for a sync, for 18 min"},
+			"",
 		},
 		{
 			"a crash loop is counted", 3,
@@ -263,7 +269,8 @@ func TestNights(t *testing.T) {
 				n.start(3)
 				n.pass(s)
 			},
-			[]string{"02:01:00 h3 crashed, and was down for 31 s"}, "1 crash, until 1 s ago",
+			[]string{"02:01:00 h3 crashed, and was down for 31 s"},
+			"1 crash, until 1 s ago",
 		},
 		{
 			"a standing warning outlasts a restart, and is no incident", 1,
@@ -275,12 +282,14 @@ func TestNights(t *testing.T) {
 				n.start(1)
 				n.pass(50 * s)
 			},
-			[]string{"02:01:00 h1 anyone can use h1, for 60 s so far", "02:01:03 h1 restarted, and was down for 7 s"}, "",
+			[]string{"02:01:00 h1 anyone can use h1, for 60 s so far", "02:01:03 h1 restarted, and was down for 7 s"},
+			"",
 		},
 		{
 			"a node knows nothing of the runs of another release", 1,
 			func(n *night) { n.crash(1); n.nodes[0].start++; n.pass(time.Hour); n.start(1); n.pass(s) },
-			[]string{"03:01:00 h1 started, with version 0.7"}, "",
+			[]string{"03:01:00 h1 started, with version 0.7"},
+			"",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

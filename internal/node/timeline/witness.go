@@ -188,7 +188,7 @@ func (r *Recorder) NotePolicy(c access.Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
-	if r.servesAt.IsZero() || now.Sub(time.UnixMilli(int64(c.Serial))) > time.Minute {
+	if now.Sub(time.UnixMilli(int64(c.Serial))) > time.Minute {
 		return
 	}
 	who := "token " + c.By
