@@ -24,7 +24,7 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 	}
 	for _, want := range []string{
 		"1 of 2 nodes serve. All keys can be served; 1024 of 1024 partitions are missing a copy.",
-		"node_1  serving         1024        1024      12    2 MiB  80 %       0           -         -    -          v1 [2J",
+		"node_1  serving         1024        1024      12    2 MiB  80 %       0           -         -    -          -   v1 [2J",
 		"node_2  down for 1m1s   1024        -         -     -      -          -           -         -    3 keys",
 		"etcd: 1 of 2 voters are healthy (node_1), node_1 leads. Not healthy: node_2.",
 	} {
@@ -63,9 +63,9 @@ Warning: some keys lack a copy. [copies_missing]
 Warning: too few zones: zone east is vital. [too_few_zones]
   Spread the nodes over three zones or more, and keep three copies or more of each key.
 
-NODE  STATE    PARTITIONS  EXPECTED  KEYS  DATA  DISK FREE  REQUESTS/S  ERRORS/S  P99  TO REPAIR      VERSION  ZONE  WEIGHT
-n1    serving  64          -         -     -     -          -           -         -    -              v2       east  1
-n3    serving  32          -         -     -     -          -           -         -    16 partitions  v2       -     2.5
+NODE  STATE    PARTITIONS  EXPECTED  KEYS  DATA  DISK FREE  REQUESTS/S  ERRORS/S  P99  TO REPAIR      UP  VERSION  ZONE  WEIGHT
+n1    serving  64          -         -     -     -          -           -         -    -              -   v2       east  1
+n3    serving  32          -         -     -     -          -           -         -    16 partitions  -   v2       -     2.5
 
 etcd: 1 of 2 voters are healthy (n1), n1 leads. Not healthy: the former n3.
 Ring: epoch 9, 64 partitions, 3 copies of each key.
