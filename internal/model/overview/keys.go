@@ -61,9 +61,9 @@ func (j *judge) waitingNode() {
 
 func (j *judge) unavailableKeys() {
 	if j.Unavailable > 0 && j.Unavailable == j.Partitions {
-		j.find(nil, "no keys are served")
+		j.find(nil, "no keys are served")[0].Size = float64(j.Unavailable)
 	} else if j.Unavailable > 0 {
-		j.find(nil, "some keys are not served")
+		j.find(nil, "some keys are not served")[0].Size = float64(j.Unavailable)
 	}
 }
 

@@ -59,7 +59,7 @@ func (j *judge) usedQuotas() {
 	for _, p := range j.Prefixes {
 		if isNearlyFull(p) {
 			j.find(nil, fmt.Sprintf("the prefix %q uses %s of its quota of %s; writes beyond that get 413", p.Prefix, rules.FormatBytes(p.QuotaUsed), rules.FormatQuota(p.Quota)),
-				step(duCommand(p.Prefix), "Delete keys with the prefix %q, or raise its -quota.", p.Prefix))
+				step(duCommand(p.Prefix), "Delete keys with the prefix %q, or raise its -quota.", p.Prefix))[0].Size = float64(p.QuotaUsed) / float64(p.Quota)
 		}
 	}
 }

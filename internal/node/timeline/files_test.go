@@ -155,8 +155,8 @@ func TestIdleNodeWritesOnceInUnderAMinute(t *testing.T) {
 				}
 			}
 		}
-		if writes["events"] != 2 || writes["traffic"] < 11 || writes["traffic"] > 13 {
-			t.Errorf("in ten minutes, the node wrote %v; want its start and the end of that, and a point every 50 s", writes)
+		if writes["events"] != 1 || writes["traffic"] < 11 || writes["traffic"] > 13 {
+			t.Errorf("in ten minutes, the node wrote %v; want its start, and a point every 50 s", writes)
 		}
 	})
 }

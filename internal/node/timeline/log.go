@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -20,6 +21,10 @@ type Entry struct {
 	Private string  `json:"private,omitempty"` // the text for viewers who may see details
 
 	size int // bytes in the file
+
+	// While it counts a further occurrence: what it was before, and when that has begun.
+	before    *Entry
+	resumedAt time.Time
 }
 
 type kind struct{ code, node, by string }
@@ -38,6 +43,7 @@ const (
 	burstMax = 4
 	burstGap = 10 * time.Minute
 	dailyMax = 12
+	briefMax = 10 * time.Minute // what takes longer has an entry of its own
 
 	resumeMax = 2 * time.Minute // a finding goes on across a restart or pause of its witness, unless that takes longer
 )
@@ -67,7 +73,7 @@ func (l *log) note(e Entry, at time.Time, id ...any) {
 func (l *log) observe(present []Entry, now time.Time, hasSettled bool) {
 	for k, e := range l.open {
 		isPresent := slices.ContainsFunc(present, func(p Entry) bool { return p.kind() == k })
-		if now.Sub(e.End) > resumeMax || !isPresent && (e.Ongoing || hasSettled) {
+		if now.Sub(e.End) > resumeMax && !e.isAbsence() || !isPresent && (e.Ongoing || hasSettled) {
 			l.end(e)
 		}
 	}
@@ -76,6 +82,9 @@ func (l *log) observe(present []Entry, now time.Time, hasSettled bool) {
 		if e == nil {
 			e = l.begin(p, now)
 		}
+		if e.before != nil && now.Sub(e.resumedAt) > briefMax {
+			e = l.split(e, p)
+		}
 		hasChanged := !e.Ongoing || p.Rank > e.Rank || isWorse(p.Severity, e.Severity)
 		if p.Rank > e.Rank {
 			e.Rank, e.Text, e.Private = p.Rank, p.Text, p.Private
@@ -83,7 +92,7 @@ func (l *log) observe(present []Entry, now time.Time, hasSettled bool) {
 		if isWorse(p.Severity, e.Severity) {
 			e.Severity = p.Severity
 		}
-		if e.extend(now); hasChanged {
+		if e.endAt(now); hasChanged {
 			e.Ongoing = true
 			l.touch(e)
 		}
@@ -92,44 +101,63 @@ func (l *log) observe(present []Entry, now time.Time, hasSettled bool) {
 
 // begin opens an entry for p, or counts p in the last one of its kind.
 func (l *log) begin(p Entry, now time.Time) *Entry {
-	e, series := &p, l.series[p.kind()]
-	if p.Time.After(now) || len(series) > 0 && p.Time.Before(series[len(series)-1].End) {
+	series := l.series[p.kind()]
+	if len(series) > 0 && p.Time.Before(series[len(series)-1].End) && !p.isAbsence() {
 		p.Time = now // a fault that comes and goes dates from its first time
 	}
-	if isFrequent(series, p.Time) {
-		e = series[len(series)-1]
-	} else {
-		l.add(e)
+	if !isFrequent(series, p.Time) {
+		return l.openAt(p, p.Time)
 	}
-	e.End, e.Count = p.Time, e.Count+1
-	l.open[e.kind()] = e
+	e := series[len(series)-1]
+	e.before, e.resumedAt = new(*e), p.Time
+	e.End, e.Count, l.open[e.kind()] = p.Time, e.Count+1, e
 	return e
+}
+
+// split takes the present occurrence out of the count of e, and opens an entry for it.
+func (l *log) split(e *Entry, p Entry) *Entry {
+	begin, size := e.resumedAt, e.size
+	*e = *e.before
+	e.size = size
+	l.touch(e)
+	return l.openAt(p, begin)
+}
+
+func (l *log) openAt(e Entry, begin time.Time) *Entry {
+	e.Time, e.End, e.Count, l.open[e.kind()] = begin, begin, 1, &e
+	l.add(&e)
+	return &e
 }
 
 func isFrequent(series []*Entry, next time.Time) bool {
 	n := len(series)
+	if n < burstMax || series[n-1].ID != "" || series[n-1].Count == 1 && series[n-1].Seconds > briefMax.Seconds() {
+		return false
+	}
 	if n >= dailyMax && next.Sub(series[n-dailyMax].End) < day {
 		return true
 	}
-	for _, e := range slices.Backward(series[max(n-burstMax, 0):]) {
+	for _, e := range slices.Backward(series[n-burstMax:]) {
 		if next.Sub(e.End) > burstGap {
 			return false
 		}
 		next = e.Time
 	}
-	return n >= burstMax
+	return true
 }
 
 func (l *log) end(e *Entry) {
 	delete(l.open, e.kind())
-	e.Ongoing = false
+	e.Ongoing, e.before = false, nil
 	l.touch(e)
 }
 
-func (e *Entry) extend(until time.Time) {
-	if until.After(e.End) {
-		e.Seconds, e.End = (time.Duration(e.Seconds*float64(time.Second)) + until.Sub(e.End)).Round(time.Millisecond).Seconds(), until
+// endAt also moves the end back, because a starting node may have had a wrong clock.
+func (e *Entry) endAt(end time.Time) {
+	if end.Before(e.Time) {
+		end = e.Time
 	}
+	e.Seconds, e.End = max(math.Round(1000*(e.Seconds+end.Sub(e.End).Seconds()))/1000, 0), end
 }
 
 func isWorse(a, b string) bool {
@@ -183,11 +211,12 @@ func (l *log) dropOldest(k kind) {
 	}
 }
 
-// since returns copies of the entries that reach up to that time, or beyond.
+// since returns copies of the entries that reach up to that time, or beyond. It adds the older changes of members, as
+// a node that was down has dated them later.
 func (l *log) since(t time.Time) (entries []Entry) {
 	for _, series := range l.series {
 		for _, e := range series {
-			if !e.End.Before(t) {
+			if !e.End.Before(t) || slices.Contains([]string{joined, removed, newVersion, recovered}, e.Code) {
 				entries = append(entries, *e)
 			}
 		}

@@ -79,6 +79,7 @@ func unite(parts []Part) (united []*mergedEntry) {
 			all = append(all, &mergedEntry{Entry: e})
 		}
 	}
+	all = withoutCutOffWitnesses(all)
 	slices.SortFunc(all, byBegin)
 	latest := map[[3]string]*mergedEntry{}
 	for _, e := range all {
@@ -90,6 +91,19 @@ func unite(parts []Part) (united []*mergedEntry) {
 		}
 	}
 	return united
+}
+
+// withoutCutOffWitnesses drops what a node has said of the others while it heard none, and they heard each other.
+func withoutCutOffWitnesses(entries []*mergedEntry) []*mergedEntry {
+	lost := map[string][]*mergedEntry{}
+	for _, e := range entries {
+		if e.Code == overview.NodeDown && e.Rank == lostOne {
+			lost[e.Node] = append(lost[e.Node], e)
+		}
+	}
+	return slices.DeleteFunc(entries, func(e *mergedEntry) bool {
+		return e.Code == overview.NodeDown && e.Rank <= lostAll && slices.ContainsFunc(lost[e.SeenBy[0]], e.liesMostlyIn)
+	})
 }
 
 func (e *mergedEntry) include(other *mergedEntry) {
@@ -117,19 +131,21 @@ func (e *mergedEntry) absorbDown(absences []*mergedEntry) {
 		if down.Code != overview.NodeDown || down.Node != e.Node || down.isRedundant || !isExplained || !e.covers(down) {
 			continue
 		}
-		down.isRedundant, e.wasSeenToBegin = true, true
-		if e.Code == crashed && down.Time.After(e.Time) {
+		if down.isRedundant = true; down.Rank == neverHeard {
+			continue
+		}
+		if e.wasSeenToBegin = true; e.Code == crashed && down.Time.After(e.Time) {
 			e.Time, e.Seconds = down.Time, e.End.Sub(down.Time).Seconds()
 		}
 		return
 	}
 }
 
-// judgeDown corrects the witnesses of a node that has run all along. If they are few, they were cut off themselves, and
+// judgeDown corrects the witnesses of a node that has run most of the time. If they are few, they were cut off themselves, and
 // the others tell of that.
 func (e *mergedEntry) judgeDown(absences []*mergedEntry, parts []Part) {
 	hasTold := slices.ContainsFunc(parts, func(p Part) bool { return p.Node == e.Node && p.Since.Before(e.Time) })
-	if hasTold && !e.meetsAbsence(absences, e.Node) {
+	if hasTold && !e.liesInAbsence(absences, e.Node) {
 		e.Text, e.isRedundant = e.Node+" cannot be reached", !e.wasSeenByMost(absences, parts)
 	}
 }
@@ -137,19 +153,24 @@ func (e *mergedEntry) judgeDown(absences []*mergedEntry, parts []Part) {
 // wasSeenByMost counts the other nodes that ran, and whose parts reach back so far.
 func (e *mergedEntry) wasSeenByMost(absences []*mergedEntry, parts []Part) bool {
 	others := slices.DeleteFunc(slices.Clone(parts), func(p Part) bool {
-		return p.Node == e.Node || slices.Contains(e.SeenBy, p.Node) || p.Since.After(e.Time) || e.meetsAbsence(absences, p.Node)
+		return p.Node == e.Node || slices.Contains(e.SeenBy, p.Node) || p.Since.After(e.Time) || e.liesInAbsence(absences, p.Node)
 	})
 	return len(e.SeenBy) > len(others)
 }
 
-func (e *mergedEntry) meetsAbsence(absences []*mergedEntry, node string) bool {
-	return slices.ContainsFunc(absences, func(a *mergedEntry) bool { return a.Node == node && a.isAbsence() && a.overlaps(e) })
+func (e *mergedEntry) liesInAbsence(absences []*mergedEntry, node string) bool {
+	return slices.ContainsFunc(absences, func(a *mergedEntry) bool { return a.Node == node && a.isAbsence() && e.liesMostlyIn(a) })
 }
 
 func (e *mergedEntry) isRoutine() bool { return overview.IsRoutine(apitypes.Finding{Code: e.Code}) }
 
 func (e *mergedEntry) overlaps(other *mergedEntry) bool {
 	return !other.Time.After(e.End) && !other.End.Before(e.Time)
+}
+
+func (e *mergedEntry) liesMostlyIn(other *mergedEntry) bool {
+	outside := max(other.Time.Sub(e.Time), 0) + max(e.End.Sub(other.End), 0)
+	return e.overlaps(other) && 2*outside <= e.End.Sub(e.Time)
 }
 
 func (e *mergedEntry) covers(other *mergedEntry) bool {

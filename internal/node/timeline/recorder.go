@@ -39,14 +39,16 @@ type Recorder struct {
 	mu       sync.Mutex // guards the fields below; never held during I/O
 	log      log
 	traffic  traffic
-	absence  Entry                   // lasts from the end of the node's last run until it serves
-	servesAt time.Time               // zero until then
+	absence  []Entry                 // lasts from the end of the node's last run until it serves; nil if that end is unknown
+	servesAt time.Time               // zero until it serves
+	aloneAt  time.Time               // when it last heard no other node
+	openedAt float64                 // see apitypes.Traffic.At
 	states   map[string]health.State // the last in which each member was seen to run
 }
 
 // Open reads what earlier runs have recorded, and adds how the last one has ended. It skips what it cannot read.
 func Open(c Config) *Recorder {
-	r := &Recorder{config: c, log: newLog(), states: map[string]health.State{}}
+	r := &Recorder{config: c, log: newLog(), states: map[string]health.State{}, openedAt: c.Traffic().At}
 	r.files = files{events: filepath.Join(c.Folder, "events"), traffic: filepath.Join(c.Folder, "traffic")}
 	entries, points, isDamaged := r.files.read()
 	r.traffic = traffic{points: points, start: uint32(c.Start), current: -1, latest: c.Traffic(), unsaved: map[int]bool{}}
@@ -56,7 +58,9 @@ func Open(c Config) *Recorder {
 			delete(r.log.unsaved, e)
 			continue
 		}
-		e.extend(last.time())
+		if last.time().After(e.End) {
+			e.endAt(last.time())
+		}
 		if e.Ongoing = false; !e.isAbsence() {
 			r.log.open[e.kind()] = e
 		}
@@ -64,8 +68,7 @@ func Open(c Config) *Recorder {
 	if isDamaged {
 		r.log.note(newEntry(historyDamaged, c.Name, "lost a part of its history, because a file was damaged"), now, c.Start)
 	}
-	r.absence = r.absenceAfter(last, now)
-	r.log.observe([]Entry{r.absence}, now, false)
+	r.noteLastRun(last, now)
 	r.log.trim(now)
 	r.traffic.count(c.Traffic(), now)
 	return r

@@ -163,20 +163,20 @@ func TestNights(t *testing.T) {
 		{"first starts are no trouble", 3, func(*night) {}, nil, ""},
 		{
 			"the others know when a node has crashed", 3,
-			func(n *night) { n.pass(7 * s); n.crash(3); n.pass(41 * s); n.start(3); n.pass(time.Hour) },
+			func(n *night) { n.pass(7 * s); n.crash(3); n.pass(40 * s); n.start(3); n.pass(time.Hour) },
 			[]string{"02:01:07 h3 crashed, and was down for 41 s"},
 			"1 crash, until 60 min ago",
 		},
 		{
 			"a lone node knows only its last write", 1,
 			func(n *night) { n.crash(1); n.pass(5 * s); n.start(1); n.pass(s) },
-			[]string{"02:00:50 h1 crashed, and was down for at most 15 s"},
+			[]string{"02:00:50 h1 crashed, and was down for at most 16 s"},
 			"1 crash, until 1 s ago",
 		},
 		{
 			"an orderly restart is no trouble", 3,
 			func(n *night) { n.stop(2); n.pass(20 * s); n.start(2); n.pass(s) },
-			[]string{"02:01:03 h2 restarted, and was down for 20 s"},
+			[]string{"02:01:03 h2 restarted, and was down for 21 s"},
 			"",
 		},
 		{
@@ -224,7 +224,7 @@ func TestNights(t *testing.T) {
 				n.start(3)
 				n.pass(s)
 			},
-			[]string{"02:01:00 no keys were served, for 29 s", "02:01:00 h2 crashed, and was down for 30 s", "02:01:00 h3 crashed, and was down for 30 s"},
+			[]string{"02:01:00 no keys were served, for 29 s", "02:01:00 h2 crashed, and was down for 31 s", "02:01:00 h3 crashed, and was down for 31 s"},
 			"1 outage, 2 crashes, until 1 s ago",
 		},
 		{
@@ -256,10 +256,10 @@ func TestNights(t *testing.T) {
 				}
 			},
 			[]string{
-				"02:01:00 h3 crashed, and was down for 6 s", "02:01:12 h3 crashed, and was down for 6 s", "02:01:24 h3 crashed, and was down for 6 s",
+				"02:01:00 h3 crashed, and was down for 7 s", "02:01:12 h3 crashed, and was down for 7 s", "02:01:24 h3 crashed, and was down for 7 s",
 				"02:01:36 h3 crashed 97 times in 19 min", "02:01:36 h3 was down, for 10 min (97 times in 19 min)",
 			},
-			"100 crashes, 1 warning, until 6 s ago",
+			"100 crashes, 1 warning, until 5 s ago",
 		},
 		{
 			"what an absence brings about has no line", 3,
@@ -269,7 +269,7 @@ func TestNights(t *testing.T) {
 				n.start(3)
 				n.pass(s)
 			},
-			[]string{"02:01:00 h3 crashed, and was down for 31 s"},
+			[]string{"02:01:00 h3 crashed, and was down for 32 s"},
 			"1 crash, until 1 s ago",
 		},
 		{
@@ -282,14 +282,92 @@ func TestNights(t *testing.T) {
 				n.start(1)
 				n.pass(50 * s)
 			},
-			[]string{"02:01:00 h1 anyone can use h1, for 60 s so far", "02:01:03 h1 restarted, and was down for 7 s"},
+			[]string{"02:01:00 h1 anyone can use h1, for 60 s so far", "02:01:03 h1 restarted, and was down for 8 s"},
 			"",
 		},
 		{
-			"a node knows nothing of the runs of another release", 1,
+			"a node knows nothing of the runs of another release, but still of its crash", 1,
 			func(n *night) { n.crash(1); n.nodes[0].start++; n.pass(time.Hour); n.start(1); n.pass(s) },
-			[]string{"03:01:00 h1 started, with version 0.7"},
-			"",
+			[]string{"02:00:50 h1 crashed", "03:01:00 h1 started, with version 0.7"},
+			"1 crash, until 60 min ago",
+		},
+		{
+			"after a power cut, the first node back does not know when the last has crashed", 2,
+			func(n *night) {
+				n.crash(1)
+				n.crash(2)
+				n.pass(time.Hour)
+				n.start(1)
+				n.pass(30 * s)
+				n.start(2)
+				n.pass(s)
+			},
+			[]string{"02:00:50 h1 crashed, and was down for at most 60 min", "02:00:50 h2 crashed, and was down for at most 61 min"},
+			"2 crashes, until 1 s ago",
+		},
+		{
+			"a node that is cut off blames no other, even if those restart or die", 3,
+			func(n *night) {
+				n.isCut = func(from, to string) bool { return from == "h3" || to == "h3" }
+				n.pass(time.Minute)
+				n.stop(2)
+				n.start(2)
+				n.pass(49 * time.Minute)
+				n.isCut = nil
+				n.pass(time.Hour)
+				n.crash(2)
+				n.pass(10 * s)
+			},
+			[]string{"02:01:00 h3 could not be reached, for 50 min", "03:51:03 h2 is down, for 10 s so far"},
+			"2 warnings, until now",
+		},
+		{
+			"a wrong clock at a start makes up no downtime", 1,
+			func(n *night) {
+				for _, wrong := range []time.Duration{2 * time.Hour, -2 * time.Hour} {
+					n.now = n.now.Add(wrong)
+					n.crash(1)
+					n.start(1)
+					n.now = n.now.Add(-wrong)
+					n.pass(time.Minute)
+					n.save(n.nodes[0])
+				}
+			},
+			[]string{"02:00:50 h1 crashed, and was down for at most 11 s", "02:02:00 h1 crashed, and was down for at most 1 s"},
+			"2 crashes, until 59 s ago",
+		},
+		{
+			"a long absence is not counted with the brief ones", 3,
+			func(n *night) {
+				for range 5 {
+					n.isCut = func(from, to string) bool { return from == "h3" || to == "h3" }
+					n.pass(10 * s)
+					n.isCut = nil
+					n.pass(50 * s)
+				}
+				n.crash(3)
+				n.pass(time.Hour)
+			},
+			[]string{
+				"02:01:00 h3 was down, for 10 s", "02:02:00 h3 was down, for 10 s", "02:03:00 h3 was down, for 10 s",
+				"02:04:00 h3 was down, for 20 s (2 times in 70 s)", "02:06:00 h3 is down, for 60 min so far",
+			},
+			"5 warnings, until now",
+		},
+		{
+			"a finding that spreads is not dated back", 1,
+			func(n *night) {
+				first := apitypes.Finding{Code: "disk_full", Severity: apitypes.SeverityWarning, Node: "h1", Since: n.now, Text: "h1 is full"}
+				n.finding = func(string) []apitypes.Finding { return []apitypes.Finding{first} }
+				n.pass(time.Hour)
+				first.Text = "h1 and h2 are full"
+				second := first
+				second.Node, second.Since = "h2", n.now
+				n.finding = func(string) []apitypes.Finding { return []apitypes.Finding{first, second} }
+				n.pass(time.Minute)
+			},
+			[]string{"02:01:00 h1 was full, for 60 min", "03:01:00 h1 and h2 are full, for 60 s so far"},
+			"2 warnings, until now",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -321,6 +399,10 @@ func TestChangesStandOnceHoweverLateANodeLearnsOfThem(t *testing.T) {
 		"02:01:00 h1 changed from version "+versionOf(before.Members[0])+" to "+versionOf(after.Members[0]),
 		"02:01:00 h2 joined the cluster with a new disk, in place of the former h2",
 		"02:01:00 h3 was removed from the cluster", "02:01:00 h4 was given up as lost", "02:01:00 h5 joined the cluster")
+	n.now = n.now.Add(day - 90*time.Minute)
+	if got := Merge([]Part{n.nodes[0].Part(day), n.nodes[1].Part(day)}, nil, n.now).For(apitypes.Viewer{}, day).Events; len(got) > 0 {
+		t.Errorf("the last day has %v", got)
+	}
 }
 
 func (n *night) change(by string, before uint64, summary ...string) access.Change {
@@ -342,11 +424,11 @@ func TestViewersSeeOnlyTheirDetails(t *testing.T) {
 	n.nodes[0].NotePolicy(n.change("@h1", 1, "token ci added"))
 	view := &cluster.View{Upkeep: apitypes.Upkeep{Backup: &apitypes.Backup{Verified: n.now, Host: "h9", Path: "/b.tar", Keys: 7}}}
 	n.nodes[0].NoteView(view, view)
-	n.find(time.Minute, apitypes.Finding{Code: "quota_used", Text: `"secret/" has used 95 % of its quota`})
+	n.find(time.Minute, apitypes.Finding{Code: "quota_used", Text: `"what is \"new\" is/" has used 95 % of its quota`})
 	backup, policy, quota := "02:01:00 a backup was verified", "02:01:00 policy changed", "02:01:00 a prefix had used 90 % of its quota, or more, for 60 s"
 	n.want(apitypes.Viewer{}, backup, policy, quota)
 	n.want(apitypes.Viewer{Admin: true}, backup, policy+" by a command on h1: token ci added", quota)
-	n.want(apitypes.Viewer{ReadsAll: true}, backup+": h9:/b.tar (keys: 7)", policy, `02:01:00 "secret/" had used 95 % of its quota, for 60 s`)
+	n.want(apitypes.Viewer{ReadsAll: true}, backup+": h9:/b.tar (keys: 7)", policy, `02:01:00 "what is \"new\" is/" had used 95 % of its quota, for 60 s`)
 }
 
 func TestTimeWithoutDataIsAGap(t *testing.T) {

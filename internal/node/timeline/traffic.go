@@ -29,7 +29,8 @@ type point struct {
 type ending uint16
 
 const (
-	running ending = iota
+	notLast ending = iota
+	running
 	stopped
 	failed
 )
@@ -49,7 +50,7 @@ type traffic struct {
 	hasNewErrors bool
 }
 
-// lastRun returns the last point of the latest run. A clock that was set back does not hide its ending.
+// lastRun returns the last point of the latest run, even if the clock was set back.
 func (t *traffic) lastRun() point {
 	return slices.MaxFunc(t.points, func(a, b point) int {
 		return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.Ending, b.Ending), cmp.Compare(a.At, b.At))
@@ -59,12 +60,15 @@ func (t *traffic) lastRun() point {
 // count takes the node's counts since its start.
 func (t *traffic) count(counts apitypes.Traffic, now time.Time) {
 	if i := int(stepOf(now) % int64(pointCount)); i != t.current {
+		if t.current >= 0 {
+			t.points[t.current].Ending, t.unsaved[t.current] = notLast, true
+		}
 		if t.current, t.base, t.earlier = i, t.latest, t.points[i]; stepOf(t.earlier.time()) != stepOf(now) {
 			t.earlier = point{}
 		}
 	}
 	t.points[t.current] = point{
-		At: now.UnixMilli(), Start: t.start,
+		At: now.UnixMilli(), Start: t.start, Ending: running,
 		Requests: t.earlier.Requests + uint32(counts.Requests-t.base.Requests),
 		Errors:   t.earlier.Errors + uint32(counts.Errors-t.base.Errors),
 		P99:      max(t.earlier.P99, float32(math.Ceil(1e5*overview.P99(&t.base, &counts))/1e5)),

@@ -44,48 +44,56 @@ func (e *Entry) isAbsence() bool {
 	return e.Code == started || e.Code == restarted || e.Code == crashed
 }
 
-// absenceAfter tells how the node's last run has ended. last is that run's last point.
-func (r *Recorder) absenceAfter(last point, now time.Time) Entry {
+// noteLastRun tells how the node's last run has ended. last is that run's last point.
+func (r *Recorder) noteLastRun(last point, now time.Time) {
 	e := newEntry(restarted, r.config.Name, "restarted")
-	switch e.Time = last.time(); {
-	case !r.files.hasTraffic || uint64(last.Start)+1 != r.config.Start: // the ending is lost, or another release has run since
-		e.Code, e.Text, e.Time = started, "started, with version "+r.config.Version, now
-	case last.Ending == running:
-		e.Code, e.Text, e.Severity = crashed, "crashed", apitypes.SeverityWarning
-	case last.Ending == failed:
-		e.Code, e.Text, e.Severity = crashed, "stopped with an error", apitypes.SeverityWarning
+	if text := map[ending]string{running: "crashed", failed: "stopped with an error"}[last.Ending]; text != "" {
+		e.Code, e.Text, e.Severity = crashed, text, apitypes.SeverityWarning
 	}
-	return e
+	switch e.Time = last.time(); {
+	case !r.files.hasTraffic || last.Start == 0: // the ending is unknown
+	case uint64(last.Start)+1 == r.config.Start:
+		r.absence = []Entry{e}
+		r.log.observe(r.absence, now, false)
+	case e.Code == crashed: // a start has failed since, or another release has run
+		r.log.note(e, e.Time, last.Start)
+	}
 }
 
 // Observe takes the cluster as the node sees it now.
 func (r *Recorder) Observe(o *overview.Cluster) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now := r.now()
-	r.traffic.count(r.config.Traffic(), now)
-	if r.servesAt.IsZero() && o.Waiting == "" {
-		r.servesAt = now
-	}
-	var present []Entry
+	now, counts := r.now(), r.config.Traffic()
+	r.traffic.count(counts, now)
 	if r.servesAt.IsZero() {
-		present = []Entry{r.absence}
-	} else {
-		present = slices.Concat(findingsOf(o, now), r.downNodes(o, now), movesOf(o, now))
+		if o.Waiting != "" {
+			r.log.observe(r.absence, now, false)
+			return
+		}
+		if r.servesAt = now; r.absence == nil { // only now is the clock agreed
+			r.absence = []Entry{newEntry(started, r.config.Name, "started, with version "+r.config.Version)}
+			r.absence[0].Time = before(now, counts.At-r.openedAt)
+		}
+		r.log.observe(r.absence, now, false)
 	}
-	r.log.observe(present, now, !r.servesAt.IsZero() && now.Sub(r.servesAt) > settleTime)
+	r.log.observe(slices.Concat(findingsOf(o, now), r.downNodes(o, now), movesOf(o, now)), now, now.Sub(r.servesAt) > settleTime)
+}
+
+func before(now time.Time, seconds float64) time.Time {
+	return now.Add(-time.Duration(1000*seconds) * time.Millisecond)
 }
 
 // findingsOf leaves out notices, and what a quick restart brings about. The nodes that share a text share an entry.
 func findingsOf(o *overview.Cluster, now time.Time) (entries []Entry) {
 	for _, f := range overview.Distinct(o.Findings) {
-		age := o.Time.Sub(f.Since)
+		sharing := slices.DeleteFunc(slices.Clone(o.Findings), func(other apitypes.Finding) bool { return other.Text != f.Text })
+		age := max(o.Time.Sub(slices.MaxFunc(sharing, func(a, b apitypes.Finding) int { return a.Since.Compare(b.Since) }).Since), 0)
 		if f.Severity == apitypes.SeverityNotice || f.Past || f.Code == overview.NodeDown || overview.IsRoutine(f) && age < overview.RoutineDelay {
 			continue
 		}
 		e := newEntry(f.Code, f.Node, overview.Public(f).Text)
-		sharing := len(slices.DeleteFunc(slices.Clone(o.Findings), func(other apitypes.Finding) bool { return other.Text != f.Text }))
-		if e.Time, e.Rank = now.Add(-age).Truncate(time.Millisecond), cmp.Or(f.Size, float64(sharing)); sharing > 1 || overview.IsOfRequests(f.Code) {
+		if e.Time, e.Rank = before(now, age.Seconds()), cmp.Or(f.Size, float64(len(sharing))); len(sharing) > 1 || overview.IsOfRequests(f.Code) {
 			e.Node = ""
 		}
 		if e.Text != f.Text {
@@ -99,9 +107,20 @@ func findingsOf(o *overview.Cluster, now time.Time) (entries []Entry) {
 	return entries
 }
 
+// The ranks of entries about a node that is down.
+const (
+	neverHeard = iota // so the witness does not know since when
+	justLost          // the witness may be about to lose the others too
+	lostAll
+	lostOne
+	leftInOrder
+)
+
 // downNodes has an entry for each node, and also has the brief absences for which an unsteady node gets no finding.
 func (r *Recorder) downNodes(o *overview.Cluster, now time.Time) (entries []Entry) {
-	isAlone := !slices.ContainsFunc(o.Members, func(m overview.Member) bool { return m.Name != o.Node && m.State != health.Down })
+	if !slices.ContainsFunc(o.Members, func(m overview.Member) bool { return m.Name != o.Node && m.State != health.Down }) {
+		r.aloneAt = now
+	}
 	for _, m := range o.Members {
 		if m.State != health.Down && m.State != health.Unknown {
 			r.states[m.Name] = m.State
@@ -109,17 +128,21 @@ func (r *Recorder) downNodes(o *overview.Cluster, now time.Time) (entries []Entr
 		if !m.IsDown() || o.Waiting != "" {
 			continue
 		}
-		e, age := newEntry(overview.NodeDown, m.Name, m.Name+" is down"), time.Duration(m.DownSeconds*float64(time.Second))
+		e := newEntry(overview.NodeDown, m.Name, m.Name+" is down")
+		e.Time, e.Severity = before(now, m.DownSeconds), apitypes.SeverityWarning
 		switch last := r.states[m.Name]; {
 		case last == health.Draining || last == health.Stopping:
-			e.Text, e.Rank = m.Name+" is stopped", 3
+			e.Rank, e.Severity, e.Text = leftInOrder, apitypes.SeverityNotice, m.Name+" is stopped"
 		case last == "": // it may be starting, too
-		case isAlone:
-			e.Text, e.Rank, e.Severity = e.Text+", or "+o.Node+" is cut off", 1, apitypes.SeverityWarning
+			e.Rank, e.Severity = neverHeard, apitypes.SeverityNotice
+		case r.aloneAt.Equal(now):
+			e.Rank, e.Text = lostAll, e.Text+", or "+o.Node+" is cut off"
+		case now.Sub(e.Time) < time.Second || now.Sub(r.aloneAt) < settleTime:
+			e.Rank = justLost
 		default:
-			e.Rank, e.Severity = 2, apitypes.SeverityWarning
+			e.Rank = lostOne
 		}
-		if e.Time = now.Add(-age).Truncate(time.Millisecond); e.Severity != apitypes.SeverityNotice || age >= overview.RoutineDelay {
+		if e.Severity != apitypes.SeverityNotice || now.Sub(e.Time) >= overview.RoutineDelay {
 			entries = append(entries, e)
 		}
 	}

@@ -2,6 +2,7 @@ package timeline
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -38,9 +39,20 @@ var pastTense = strings.NewReplacer(" is ", " was ", " are ", " were ", " has ",
 	" can ", " could ", " takes ", " took ", " keeps ", " kept ", " lack ", " lacked ", " lacks ", " lacked ", " fail,", " failed,", " fail ", " failed ",
 	" come,", " came,", " refuses ", " refused ", " gives ", " gave ", " may ", " could ")
 
+// verbatim matches users' text, and the errors of the system.
+var verbatim = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\(.*\)`)
+
+func inPastTense(text string) (past string) {
+	kept := append(verbatim.FindAllString(text, -1), "")
+	for i, words := range verbatim.Split(text, -1) {
+		past += pastTense.Replace(words) + kept[i]
+	}
+	return past
+}
+
 // line completes a text with the event's length. It leaves out the node's name, which stands beside it.
 func (e *mergedEntry) line(text string) string {
-	if e.ID != "" || e.Code == started && !e.Ongoing {
+	if e.ID != "" || e.Code == started {
 		return text
 	}
 	length, period := rules.FormatAge(time.Duration(e.Seconds*float64(time.Second))), rules.FormatAge(e.End.Sub(e.Time))
@@ -59,7 +71,7 @@ func (e *mergedEntry) line(text string) string {
 		text = strings.Replace(text, " in the last ", " in the worst ", 1)
 	}
 	if !e.Ongoing {
-		text = pastTense.Replace(text)
+		text = inPastTense(text)
 	}
 	if rest, ok := strings.CutPrefix(text, e.Node+"'s "); ok {
 		text = rest
