@@ -11,7 +11,7 @@ const lastNight = `{"since":"2027-01-03T12:00:00Z","trouble":"1 warning, until n
 	{"time":"2027-01-04T12:00:00Z","code":"node_down","node":"node_2","ongoing":true,"count":1,"seconds":7200,"text":"is down, for 2.0 h so far"}]}`
 
 func TestEventsHaveOneLineEach(t *testing.T) {
-	code, stdout, errs := runCommand(t, startFakeNode(t, map[string]string{"/_events": lastNight}), "events")
+	code, stdout, errs := runCommand(t, startFakeNode(t, map[string]string{"/_events?since=": lastNight}), "events")
 	first := time.Date(2027, 1, 3, 12, 0, 7, 0, time.UTC).Local()
 	second := first.Add(24*time.Hour - 7*time.Second)
 	const heading = "Monday, 2006-01-02 (MST)\n15:04:05"
@@ -22,7 +22,7 @@ func TestEventsHaveOneLineEach(t *testing.T) {
 }
 
 func TestStatusRecallsTheLastDay(t *testing.T) {
-	_, stdout, errs := runCommand(t, startFakeNode(t, map[string]string{"/_cluster_status": threeNodes, "/_events": lastNight}), "status")
+	_, stdout, errs := runCommand(t, startFakeNode(t, map[string]string{"/_cluster_status": threeNodes, "/_events?since=1d": lastNight}), "status")
 	for _, want := range []string{"\nThe last day had trouble: 1 warning, until now. See 'estorajed events -since 1d'.\n", "down for 2h0m0s"} {
 		if !strings.Contains(stdout, want) {
 			t.Errorf("%q is missing in\n%s%s", want, stdout, errs)

@@ -137,6 +137,19 @@ func TestRisks(t *testing.T) {
 	}
 }
 
+func TestChanges(t *testing.T) {
+	for _, tc := range []struct{ old, next, want string }{
+		{"tokens: {}", withToken("read: a/"), "token ci added"},
+		{withToken("read: a/"), withToken("read: b/"), "token ci changed"},
+		{withToken("read: a/"), "open: true", "'open: true' added; token ci removed"},
+		{"{expire: a/=1h, public: b/}", "{expire: a/=2h, public: b/, keep: a%00/=1d}", `rule -keep for "a\x00/" added; rule -expire for "a/" changed`},
+	} {
+		if got := strings.Join(Changes(mustParse(t, tc.old), mustParse(t, tc.next)), "; "); got != tc.want {
+			t.Errorf("from %s to %s: %q, want %q", tc.old, tc.next, got, tc.want)
+		}
+	}
+}
+
 func TestRevokedTokenComesBackOnlyIfRevived(t *testing.T) {
 	old := "tokens: {ci: {sha256: " + strings.Repeat("ab", 32) + ", read: ci/}}"
 	revoked := mustParse(t, "tokens: {}")

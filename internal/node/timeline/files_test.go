@@ -138,27 +138,34 @@ func TestWhatCannotBeSavedIsSavedLater(t *testing.T) {
 	})
 }
 
-func TestIdleNodeWritesOnceInUnderAMinute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, stop := openSaving(filepath.Join(t.TempDir(), "history"), 1, nil)
-		defer stop(false)
-		o, writes := (&night{}).seenBy(&simNode{}), map[string]int{}
-		files := map[string][]byte{}
-		for range 600 {
-			r.Observe(o)
-			time.Sleep(time.Second)
-			synctest.Wait()
-			for _, path := range []string{r.files.events, r.files.traffic} {
-				if text, _ := os.ReadFile(path); !bytes.Equal(text, files[path]) {
-					files[path] = text
-					writes[filepath.Base(path)]++
+func TestNodeWritesAsOftenAsItHasSomethingToLose(t *testing.T) {
+	for _, tc := range []struct {
+		name             string
+		requests, errors uint64 // each second
+		want             int    // writes in 300 seconds
+	}{{"idle", 0, 0, 3}, {"busy", 1, 0, 6}, {"failing", 1, 1, 60}} {
+		synctest.Test(t, func(t *testing.T) {
+			r, stop := openSaving(filepath.Join(t.TempDir(), "history"), 1, nil)
+			defer stop(false)
+			var counts apitypes.Traffic
+			r.config.Traffic = func() apitypes.Traffic { return counts }
+			o, writes, last := (&night{}).seenBy(&simNode{}), 0, []byte(nil)
+			for second := range 310 {
+				counts.Requests, counts.Errors = counts.Requests+tc.requests, counts.Errors+tc.errors
+				r.Observe(o)
+				time.Sleep(time.Second)
+				synctest.Wait()
+				text, _ := os.ReadFile(r.files.traffic)
+				if !bytes.Equal(text, last) && second >= 10 { // by then, the start is saved
+					writes++
 				}
+				last = text
 			}
-		}
-		if writes["events"] != 1 || writes["traffic"] < 11 || writes["traffic"] > 13 {
-			t.Errorf("in ten minutes, the node wrote %v; want its start, and a point every 50 s", writes)
-		}
-	})
+			if writes != tc.want {
+				t.Errorf("%s: %d writes, want %d", tc.name, writes, tc.want)
+			}
+		})
+	}
 }
 
 func TestChangedByteLosesAtMostTwoLines(t *testing.T) {

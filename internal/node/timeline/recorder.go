@@ -103,8 +103,11 @@ func (r *Recorder) Part(period time.Duration) Part {
 
 const (
 	saveCheck = 5 * time.Second  // events and errors are saved so soon
-	saveMax   = 50 * time.Second // all else, with time to spare for the sync
-	stopWait  = 5 * time.Second  // for the last write
+	saveMax   = 50 * time.Second // other requests, with time to spare for the sync
+	// An idle node has only to tell that it runs. With the commit of ext4's journal, each write takes 16 KiB.
+	idleSaveMax = 90 * time.Second
+
+	stopWait = 5 * time.Second // for the last write
 )
 
 // KeepSaving writes to the disk until stop is called. That notes whether the node has failed.
@@ -116,7 +119,7 @@ func (r *Recorder) KeepSaving() (stop func(hasFailed bool)) {
 		var savedAt time.Time
 		var failure error
 		for isLast := false; ; isLast = sleep.For(ctx, saveCheck) != nil {
-			if isLast || time.Since(savedAt) >= saveMax || failure == nil && r.hasNews() {
+			if isLast || time.Since(savedAt) >= r.saveInterval(failure != nil) {
 				savedAt = time.Now()
 				err := r.save()
 				if err != nil && failure == nil {
@@ -141,10 +144,16 @@ func (r *Recorder) KeepSaving() (stop func(hasFailed bool)) {
 	}
 }
 
-func (r *Recorder) hasNews() bool {
+func (r *Recorder) saveInterval(hasFailed bool) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.log.unsaved) > 0 || r.traffic.hasNewErrors
+	switch t := &r.traffic; {
+	case !hasFailed && (len(r.log.unsaved) > 0 || t.latest.Errors > t.saved.Errors):
+		return 0
+	case t.latest.Requests > t.saved.Requests:
+		return saveMax
+	}
+	return idleSaveMax
 }
 
 // save writes what has changed. After a failure, the next call writes that again.

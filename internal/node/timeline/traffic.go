@@ -47,7 +47,7 @@ type traffic struct {
 	earlier      point            // what that had before this run
 	base, latest apitypes.Traffic // the counts when it began, and now
 	unsaved      map[int]bool
-	hasNewErrors bool
+	saved        apitypes.Traffic // the counts at the last write
 }
 
 // lastRun returns the last point of the latest run, even if the clock was set back.
@@ -74,7 +74,6 @@ func (t *traffic) count(counts apitypes.Traffic, now time.Time) {
 		P99:      max(t.earlier.P99, float32(math.Ceil(1e5*overview.P99(&t.base, &counts))/1e5)),
 		Millis:   uint16(min(float64(t.earlier.Millis)+1000*(counts.At-t.base.At), math.MaxUint16)),
 	}
-	t.hasNewErrors = t.hasNewErrors || counts.Errors > t.latest.Errors
 	t.latest, t.unsaved[t.current] = counts, true
 }
 
@@ -84,7 +83,7 @@ func (t *traffic) finish(hasFailed bool) {
 
 // takeUnsaved returns a copy of all points, and which of them have changed since the last call.
 func (t *traffic) takeUnsaved() (points []point, changed map[int]bool) {
-	changed, t.unsaved, t.hasNewErrors = t.unsaved, map[int]bool{}, false
+	changed, t.unsaved, t.saved = t.unsaved, map[int]bool{}, t.latest
 	return slices.Clone(t.points), changed
 }
 

@@ -87,6 +87,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 		last := len(c.Nodes) - 1
 		u.runStage("one node back", func() { u.restartWith(last, released) })
 		u.runStage("all upgraded", func() { u.restartWith(last, binary) })
+		c.node(0).awaitEvents("(node_3  changed from version (?s:.*)){3}", "!crashed")
 		t.Logf("%d requests, %d failed", u.requests.Load(), u.failed.Load())
 	})
 }
