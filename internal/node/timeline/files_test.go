@@ -122,17 +122,28 @@ func TestWhatCannotBeSavedIsSavedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		folder, failures := filepath.Join(t.TempDir(), "history"), 0
 		r, stop := openSaving(folder, 1, func(error) { failures++ })
+		o := (&night{}).seenBy(&simNode{})
+		r.Observe(o)
+		time.Sleep(time.Minute)
+		synctest.Wait()
 		check(t, errors.Join(os.Rename(folder, folder+".away"), os.WriteFile(folder, nil, 0o600)))
+		r.config.Traffic = func() apitypes.Traffic { return apitypes.Traffic{Requests: 7} }
+		for range 2 {
+			r.Observe(o)
+			time.Sleep(step)
+		}
+		r.Observe(o)
 		r.mu.Lock()
 		r.log.note(newEntry(joined, "h2", "joined"), time.Now(), 2)
 		r.mu.Unlock()
 		time.Sleep(10 * time.Minute)
+		synctest.Wait()
 		check(t, errors.Join(os.Remove(folder), os.Rename(folder+".away", folder)))
 		stop(true)
 		r, stop = openSaving(folder, 2, nil)
 		defer stop(false)
 		text := fmt.Sprint(r.Part(day).Entries)
-		if failures != 1 || !strings.Contains(text, "joined") || !strings.Contains(text, "stopped with an error") {
+		if failures != 1 || slices.Max(r.Part(day).Traffic.Requests) != 7 || !strings.Contains(text, "joined") || !strings.Contains(text, "stopped with an error") {
 			t.Errorf("after %d warnings, the entries are %s", failures, text)
 		}
 	})

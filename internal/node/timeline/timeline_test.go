@@ -2,6 +2,7 @@ package timeline
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -347,12 +348,16 @@ func TestNights(t *testing.T) {
 				}
 				n.crash(3)
 				n.pass(time.Hour)
+				n.start(3)
+				n.pass(time.Minute)
+				n.crash(3)
+				n.pass(9 * s)
 			},
 			[]string{
 				"02:01:00 h3 was down, for 10 s", "02:02:00 h3 was down, for 10 s", "02:03:00 h3 was down, for 10 s",
-				"02:04:00 h3 was down, for 20 s (2 times in 70 s)", "02:06:00 h3 is down, for 60 min so far",
+				"02:04:00 h3 was down, for 20 s (2 times in 70 s)", "02:06:00 h3 was down, for 60 min", "03:07:00 h3 is down, for 9 s so far",
 			},
-			"5 warnings, until now",
+			"6 warnings, until now",
 		},
 		{
 			"a finding that spreads is not dated back", 1,
@@ -368,6 +373,69 @@ func TestNights(t *testing.T) {
 			},
 			[]string{"02:01:00 h1 was full, for 60 min", "03:01:00 h1 and h2 are full, for 60 s so far"},
 			"2 warnings, until now",
+		},
+		{
+			"a finding that returns after a restart is a new one, unless it is there at once", 1,
+			func(n *night) {
+				for _, after := range [][2]time.Duration{{time.Hour, 0}, {0, 30 * s}} {
+					f := slowDisk
+					f.Since, f.Severity = n.now, apitypes.SeverityWarning
+					n.finding = func(string) []apitypes.Finding { return []apitypes.Finding{f} }
+					n.stop(1)
+					n.finding = nil
+					n.pass(after[0])
+					n.start(1)
+					n.pass(after[1])
+				}
+				n.find(9*s, slowDisk)
+			},
+			[]string{
+				"02:01:00 h3 disk took 1.2 s for a sync, for 3 s", "02:01:03 h1 restarted, and was down for 60 min", "03:01:03 h3 disk took 1.2 s for a sync, for 3 s",
+				"03:01:06 h1 restarted, and was down for 1 s", "03:01:36 h3 disk took 1.2 s for a sync, for 9 s",
+			},
+			"4 warnings, until 1 s ago",
+		},
+		{
+			"a fault that comes and goes counts only while it is there, with its worst severity", 1,
+			func(n *night) {
+				since := n.now
+				n.finding = func(string) []apitypes.Finding {
+					f := apitypes.Finding{Code: "requests_failing", Severity: apitypes.SeverityWarning, Node: "h1", Since: since, Text: "9 failed in the last minute"}
+					if f.Past = n.now.Minute() == 2; n.now.Second() == 30 {
+						f.Severity = apitypes.SeverityOutage
+					}
+					return []apitypes.Finding{f}
+				}
+				n.pass(130 * s)
+			},
+			[]string{"02:01:00 9 failed in the worst minute, for 59 s", "02:03:00 9 failed in the worst minute, for 10 s so far"},
+			"1 outage, 1 warning, until now",
+		},
+		{
+			"notices, and brief routine, have no line", 1,
+			func(n *night) {
+				n.find(time.Hour, apitypes.Finding{Code: "small_cluster", Severity: apitypes.SeverityNotice, Text: "each key has only 1 copy"})
+				n.find(9*s, apitypes.Finding{Code: "copies_missing", Text: "some keys lack a copy"})
+				n.find(20*s, apitypes.Finding{Code: "copies_missing", Text: "some keys lack a copy"})
+			},
+			[]string{"03:01:11 some keys lacked a copy, for 20 s"},
+			"",
+		},
+		{
+			"the loss of a disk is not taken for a first start, or for a cut", 3,
+			func(n *night) {
+				for _, away := range []time.Duration{20 * s, 5 * s} {
+					n.crash(3)
+					check(n.t, os.RemoveAll(n.nodes[2].folder))
+					n.pass(away)
+					n.start(3)
+					n.pass(time.Minute)
+				}
+				n.isCut = func(from, to string) bool { return from == "h1" && to == "h2" }
+				n.pass(5 * s)
+			},
+			[]string{"02:01:00 h3 was down, for 20 s", "02:02:20 h3 was down, for 5 s", "02:02:25 h3 started, with version 0.7"},
+			"2 warnings, until 65 s ago",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -402,6 +470,18 @@ func TestChangesStandOnceHoweverLateANodeLearnsOfThem(t *testing.T) {
 	n.now = n.now.Add(day - 90*time.Minute)
 	if got := Merge([]Part{n.nodes[0].Part(day), n.nodes[1].Part(day)}, nil, n.now).For(apitypes.Viewer{}, day).Events; len(got) > 0 {
 		t.Errorf("the last day has %v", got)
+	}
+}
+
+func TestCatchingUpIsNoMove(t *testing.T) {
+	o := &overview.Cluster{Status: apitypes.Status{Partitions: 64, Etcd: apitypes.Etcd{Connected: true}, Rebalance: &apitypes.Rebalance{Left: 9, Done: 3}}}
+	o.Rebalance.Transfers = []apitypes.Transfer{{To: "h3", InPlace: true}}
+	if got := movesOf(o, time.Time{}); got != nil {
+		t.Errorf("the moves are %v", got)
+	}
+	o.Rebalance.Transfers = append(o.Rebalance.Transfers, apitypes.Transfer{From: "h1", To: "h4", Reason: "h1 is being drained"})
+	if got, want := movesOf(o, time.Time{})[0].Text, "12 of 64 partitions are moving to h4, because h1 is being drained"; got != want {
+		t.Errorf("the moves are %q, want %q", got, want)
 	}
 }
 
