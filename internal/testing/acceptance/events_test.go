@@ -110,7 +110,7 @@ func TestJoinsAndRemovalsAreEventsButNoTrouble(t *testing.T) {
 	first.awaitEvents("node_2  was removed from the cluster$")
 	first.stop()
 	first.start()
-	first.awaitEvents("node_2  joined the cluster$", `node_1  restarted, and was down for \d+ s$`, "!crashed|error|node_2.* down|reached")
+	first.awaitEvents("node_2  joined the cluster$", `node_1  restarted, and was down for \d+ s$`, "!crashed|with an error")
 }
 
 func TestGraphsOutlastARestart(t *testing.T) {

@@ -33,6 +33,7 @@ func TestRecoveryEndsOnlyOnPurposeAndWithTheBackupsKeysAlone(t *testing.T) {
 	}
 	run(`"$0" policy apply false.yaml -yes; for k in a c; do "$0" get $k; "$0" delete -prefix $k -yes; done`, 200)
 	run(shut+`; "$0" recover b.tar -policy true.yaml`, 200)
+	wantMatches(t, run(`"$0" events`, 200), "loaded by 'estorajed recover'$")
 
 	// Both commands of 0.6 leave the line out. Only recover sends the header.
 	for header, want := range map[string]int{"": 503, "1": 200} {

@@ -213,6 +213,7 @@ func TestRescueWithoutNamesClearsAnAlarm(t *testing.T) {
 			t.Errorf("%s returned %q", harness.NodeName(i), got.Body)
 		}
 	}
+	c.node(1).awaitEvents("etcd was rebuilt by 'estorajed rescue'$")
 }
 
 // TestSystemForgetNamesWhatTwoLostDisksCost kills two of five nodes. Losing either disk alone loses no data, but losing

@@ -8,7 +8,7 @@ import { badge, card, command, table } from "./widgets.js";
 const [width, height] = [360, 100]; // of a graph's coordinates
 const sharedHeight = 170; // in pixels; the fewer nodes, the taller their graphs
 const minSpan = 120_000;
-const eventsMax = 200; // in the list
+const eventsMax = 100; // in the list
 
 const measures = [
   { name: "Requests/s", format: round, of: (series, i) => series.requests[i] / series.seconds[i] },
@@ -88,6 +88,6 @@ export function eventsCard(timeline, period, palette) {
     missing.length > 0 && `no answer from ${missing.join(", ")}`,
   ];
   return card("Events", remarks.filter(Boolean).join("; "),
-    rows.length > 0 ? h("div", { class: "scrolls", tabindex: 0 }, table("events", ["Time", "Node", "Code", "Event"].map((name) => ({ name })), rows)) : h("p", { class: "muted" }, "Nothing has happened."),
+    rows.length > 0 ? table("events", ["Time", "Node", "Code", "Event"].map((name) => ({ name })), rows) : h("p", { class: "muted" }, "Nothing has happened."),
     command(`estorajed events -since 1${period[0]}`));
 }
