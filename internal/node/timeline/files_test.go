@@ -179,6 +179,18 @@ func TestNodeWritesAsOftenAsItHasSomethingToLose(t *testing.T) {
 	}
 }
 
+func TestAppendLeavesNothingOfAFailedOne(t *testing.T) {
+	f, e := files{events: filepath.Join(t.TempDir(), "events")}, newEntry(joined, "h2", "joined")
+	line := appendLine(nil, &e)
+	check(t, f.writeEvents(nil, func() []Entry { return []Entry{e} }))
+	e.Text = "joined, and was never synced"
+	check(t, os.WriteFile(f.events, appendLine(appendLine(slices.Clone(line), &e), &e), 0o600))
+	check(t, f.writeEvents(line, nil))
+	if text, _ := os.ReadFile(f.events); !bytes.Equal(text, slices.Concat(line, line)) {
+		t.Errorf("the file has %q", text)
+	}
+}
+
 func TestChangedByteLosesAtMostTwoLines(t *testing.T) {
 	var text []byte
 	for i := range 20 {
